@@ -5,19 +5,21 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
-from datetime import datetime, timedelta
-from typing import Any
+from datetime import UTC, datetime, timedelta
+from typing import Any, NamedTuple
 
+from rollback_portal.runner.compose_configuration import MAX_DEPLOYMENT_DURATION, ConfigurationStore
 from rollback_portal.runner.compose_files import read_file, write_file
 from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
 from rollback_portal.runner.compose_project import Container, Project, describe_failure, has_succeeded
+from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.service_user import suspend_file_access
 from rollback_portal.runner.targets import JobRejectedError
 
 MAX_RELEASES, MAX_LOCAL_RELEASES = 50, 10
-MAX_DEPLOYMENT_DURATION = timedelta(minutes=2)
 # `docker image prune --all` leaves an image in use only its alphabetically last tag, which must be the team's.
 KEEP_REGISTRY = "0.rollback-portal.invalid"
 IMAGE_REFERENCE_PATTERN = re.compile(r"(?!-)[\w.:/@\[\]-]*", re.ASCII)
@@ -25,7 +27,10 @@ IMAGE_REFERENCE_PATTERN = re.compile(r"(?!-)[\w.:/@\[\]-]*", re.ASCII)
 
 @dataclass(frozen=True)
 class Release:
-    """An image for each service. `has_served` is True once it was seen healthy, and False if a hold blocked it."""
+    """An image for each service, and a configuration.
+
+    `has_served` is True once it was seen healthy, and False if a hold blocked it.
+    """
 
     reference: str
     version: str
@@ -33,11 +38,20 @@ class Release:
     images: Mapping[str, Image]
     has_served: bool | None
     never_healthy: bool = False  # it was seen running, but only with problems
+    configuration: str = ""  # the ID of its snapshot, if it has one
+    live_at: str = ""  # when it last became the running release
 
     @property
     def image_ids(self) -> dict[str, str]:
         """The image ID of each service."""
         return {service: image.id for service, image in self.images.items()}
+
+
+class Switch(NamedTuple):
+    """A rollback whose result has not been recorded yet."""
+
+    reference: str
+    restores_configuration: bool
 
 
 def compute_reference(image_ids: Mapping[str, str]) -> str:
@@ -71,21 +85,32 @@ class History:
             # A rollback may leave images running that differ from its target's. This maps them to the target release.
             self.aliases: dict[str, str] = values["aliases"]
             self.releases = {entry["reference"]: _parse_release(entry) for entry in values["releases"]}
+            self.switch = Switch(*values["switch"]) if values.get("switch") else None
         except (ValueError, KeyError, TypeError):
             raise JobRejectedError(f"{self.path} is damaged. Restore it, or delete it to start again.") from None
+        self.configurations = ConfigurationStore(project)
 
     def list_releases(self) -> list[Release]:
         """Return the releases, newest first."""
         return sorted(self.releases.values(), key=lambda release: release.created_at, reverse=True)
 
+    def list_by_last_run(self) -> list[Release]:
+        """Return the releases, starting with the one that ran last."""
+        return sorted(self.list_releases(), key=lambda release: release.live_at, reverse=True)
+
+    def list_matches(self, image_ids: Mapping[str, str]) -> list[Release]:
+        """Return the releases that consist of these images, one per configuration, starting with the last to run."""
+        alias_target = self.releases.get(self.aliases.get(compute_reference(image_ids), ""))
+        image_sets = [image_ids, alias_target.image_ids] if alias_target else [image_ids]
+        return [release for release in self.list_by_last_run() if release.image_ids in image_sets]
+
     def find(self, image_ids: Mapping[str, str]) -> Release | None:
-        """Return the release that consists of these images."""
-        reference = compute_reference(image_ids)
-        return self.releases.get(self.aliases.get(reference, reference))
+        """Return the release that ran last with these images."""
+        return next(iter(self.list_matches(image_ids)), None)
 
     def get(self, name: str) -> Release | None:
         """Return the release with this reference or version."""
-        for release in self.releases.values():
+        for release in self.list_by_last_run():
             if name in (release.reference, release.version):
                 return release
         return None
@@ -115,6 +140,53 @@ class History:
                 image = replace(image, name=container.image_name)
             images[service] = image
         return images
+
+    def record(self, state: ProjectState) -> Release | None:
+        """Return the running release, adding it if it is new, or None halfway through a change of configuration.
+
+        Each service must have containers, all with the same image.
+        """
+        configuration = self.configurations.observe(state, is_finished=self.switch is not None)
+        if not configuration:
+            return None
+        matches = self.list_matches(state.image_ids)
+        release = self._select(matches, configuration)
+        if release is None:
+            container_by_service = {service: containers[0] for service, containers in state.containers.items()}
+            images = self.describe_container_images(container_by_service)
+            created_at = max(container.created_at for replicas in state.containers.values() for container in replicas)
+            if matches:
+                release = Release(_generate_reference(), matches[0].version, created_at, images, has_served=None)
+            else:
+                release = self.add(images, created_at, has_served=None)  # unknown until it is seen healthy
+        if not release.live_at or release != self.list_by_last_run()[0]:
+            release = replace(release, live_at=datetime.now(UTC).isoformat())
+        self.releases[release.reference] = replace(release, configuration=configuration)
+        self.switch = None
+        return self.releases[release.reference]
+
+    def _select(self, matches: list[Release], configuration: str) -> Release | None:
+        """Return which of the releases with the running images is the running one, if any."""
+        snapshots = self.configurations.snapshots
+        candidates = [
+            release
+            for release in matches
+            # Without a snapshot, as after an upgrade of the runner, assume that the configuration is unchanged.
+            if (release.configuration in snapshots or release is matches[0])
+            and not self.configurations.compare(release.configuration, configuration)
+        ]
+        target = self.releases.get(self.switch.reference) if self.switch else None
+        if target in candidates:
+            return target
+        if not self.switch or self.switch.restores_configuration or target is None or target not in matches:
+            return next(iter(candidates), None)
+        # Only the images were rolled back, so the target now has today's configuration. Keep its own one restorable.
+        is_only_copy = sum(release.configuration == target.configuration for release in matches) == 1
+        if target.configuration in snapshots and is_only_copy:
+            created_at = datetime.fromisoformat(target.created_at) - timedelta(seconds=1)
+            copy = replace(target, reference=_generate_reference(), created_at=created_at.isoformat())
+            self.releases[copy.reference] = copy
+        return target
 
     def add(self, images: Mapping[str, Image], created_at: str, has_served: bool | None) -> Release:
         """Add and return a release with a unique version, or return the existing release with the same images.
@@ -149,13 +221,16 @@ class History:
         is_recent = timedelta(0) < age < MAX_DEPLOYMENT_DURATION
         has_same_services = latest.images.keys() == images.keys()
         is_same_deployment = has_same_services and get_main_image(latest.images) == get_main_image(images)
-        if is_recent and is_same_deployment:
+        is_configuration_change = len(self.list_matches(latest.image_ids)) > 1
+        if is_recent and is_same_deployment and not is_configuration_change:
             del self.releases[latest.reference]
 
     def add_alias(self, image_ids: Mapping[str, str], reference: str) -> None:
         """Count these images as the given release from now on."""
-        aliases = {**self.aliases, compute_reference(image_ids): reference}
-        self.aliases = {alias: target for alias, target in aliases.items() if alias != target}
+        alias = compute_reference(image_ids)
+        self.aliases[alias] = reference
+        if self.releases[reference].image_ids == image_ids:
+            del self.aliases[alias]
 
     def mark_served(self, release: Release) -> None:
         """Note that the release was seen healthy."""
@@ -217,12 +292,19 @@ class History:
         target_name = self.path.parent.name  # each of the runner's targets has its own state directory
         target_slug = re.sub(r"[^a-z0-9]+", "-", target_name.lower()).strip("-")
         repository = f"{KEEP_REGISTRY}/{target_slug}"  # a made-up registry, used only for these tags
-        protected_releases = [current, *self.list_releases()[:count]] if count else []
+        protected_releases = [current, *self._list_distinct_builds()[:count]] if count else []
         image_ids_by_tag = {}
         for release in protected_releases:
             for image_id in release.image_ids.values():
                 image_ids_by_tag[f"{repository}:{shorten_id(image_id)}"] = image_id
         self._sync_tags(repository, image_ids_by_tag, local_images)
+
+    def _list_distinct_builds(self) -> list[Release]:
+        """Return the newest release of each set of images, newest first."""
+        releases: dict[str, Release] = {}
+        for release in self.list_releases():
+            releases.setdefault(compute_reference(release.image_ids), release)
+        return list(releases.values())
 
     def _sync_tags(self, repository: str, image_ids_by_tag: Mapping[str, str], local_images: Mapping[str, str]) -> None:
         """Create the missing tags and remove the repository's other tags. `local_images` is keyed by name and by ID."""
@@ -243,16 +325,23 @@ class History:
         """Write the latest releases and the current one, if anything has changed."""
         # The current release and rollback targets that an alias points to are saved however old they are.
         references_in_use = {current_reference, *self.aliases.values()}
+        # Changes of configuration do not push out older images.
+        references_in_use.update(release.reference for release in self._list_distinct_builds()[:MAX_RELEASES])
         releases = [
             asdict(release)
             for position, release in enumerate(self.list_releases())
             if position < MAX_RELEASES or release.reference in references_in_use
         ]
-        text = json.dumps({"releases": releases, "aliases": self.aliases}, indent=1)
+        self.configurations.save({release["configuration"] for release in releases})
+        text = json.dumps({"releases": releases, "aliases": self.aliases, "switch": self.switch}, indent=1)
         if text != self._saved_text:
             with suspend_file_access():
                 write_file(self.path, text)
             self._saved_text = text
+
+
+def _generate_reference() -> str:
+    return f"release-{secrets.token_hex(6)}"
 
 
 def _parse_release(values: dict[str, Any]) -> Release:

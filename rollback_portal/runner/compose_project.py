@@ -7,7 +7,7 @@ import re
 import shutil
 import tempfile
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import IO, Any, NamedTuple
@@ -31,6 +31,7 @@ CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful
 STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
 ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 MAX_ERROR_LINE_LENGTH = 300
+ENV_FILE_ERROR_PATTERN = re.compile(r"(failed to (?:read|load) (?:env file )?\S+(?: line \d+)?).*")  # quotes a value
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
 SETUP_JOB_PATTERN = re.compile(r"(.+[-_])?(migrate|migrations?|migrator|collectstatic|init)([-_](db|database))?")
@@ -70,7 +71,7 @@ class Container:
     has_health_check: bool
     config_files: tuple[str, ...]
     env_files: tuple[str, ...]
-    environment: Mapping[str, str]
+    settings: Mapping[str, str] = field(repr=False)  # see `parse_process_settings`
 
 
 @dataclass(frozen=True)
@@ -237,6 +238,10 @@ class Project:
             for image_id, name in names_by_id.items()
         }
 
+    def read_image_settings(self, image_ids: Sequence[str]) -> dict[str, dict[str, str]]:
+        """Return the variables and the command that each image has by default. A deleted image is left out."""
+        return {image["Id"]: _parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
+
     def _inspect(self, kind: str, object_ids: Sequence[str]) -> list[dict[str, Any]]:
         if not object_ids:
             return []
@@ -297,7 +302,7 @@ def describe_failure(command: str, result: JobResult) -> str:
     lines = result.output.strip().splitlines()
     if not lines:
         return f"{summary}."
-    last_line = lines[-1].strip().rstrip(".")
+    last_line = ENV_FILE_ERROR_PATTERN.sub(r"\1 is invalid", lines[-1].strip().rstrip("."))
     return f"{summary}: {last_line[:MAX_ERROR_LINE_LENGTH]}."
 
 
@@ -307,13 +312,24 @@ def _is_setup_job(name: str, service: Mapping[str, Any]) -> bool:
     return bool(SETUP_JOB_PATTERN.fullmatch(name)) and not keeps_running
 
 
+def parse_process_settings(
+    environment: Mapping[str, object] | Sequence[str], command: object, entrypoint: object
+) -> dict[str, str]:
+    """Return the variables that have a value. The command and the entrypoint count as two more."""
+    if not isinstance(environment, Mapping):
+        environment = dict(assignment.split("=", 1) for assignment in environment if "=" in assignment)
+    settings = {name: str(value) for name, value in environment.items() if value is not None}
+    commands = {"(command)": command, "(entrypoint)": entrypoint}
+    return settings | {name: json.dumps(words) for name, words in commands.items() if words}
+
+
+def _parse_settings(config: Mapping[str, Any]) -> dict[str, str]:
+    return parse_process_settings(config.get("Env") or (), config.get("Cmd"), config.get("Entrypoint"))
+
+
 def _parse_container(details: Mapping[str, Any]) -> Container:
     config = details["Config"]
     config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
-    environment = {}
-    for assignment in config.get("Env") or ():
-        name, _, value = assignment.partition("=")
-        environment[name] = value
     return Container(
         number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
         image_id=details["Image"],
@@ -325,7 +341,7 @@ def _parse_container(details: Mapping[str, Any]) -> Container:
         has_health_check=bool(details["State"].get("Health")),
         config_files=tuple(path for path in config_files_label.split(",") if path),
         env_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.environment_file", "").split(","))),
-        environment=environment,
+        settings=_parse_settings(config),
     )
 
 

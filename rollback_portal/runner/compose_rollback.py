@@ -5,12 +5,15 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import nullcontext
 
+from rollback_portal.runner.compose_configuration import join_names
 from rollback_portal.runner.compose_edits import plan_edits
 from rollback_portal.runner.compose_files import require_writable
 from rollback_portal.runner.compose_history import History, Release
 from rollback_portal.runner.compose_images import ImageName
 from rollback_portal.runner.compose_project import Project, describe_failure, has_succeeded
+from rollback_portal.runner.compose_restore import ConfigurationRestore
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.protocol import ComposeDeployMode, JobResult, JobStatus
 from rollback_portal.runner.targets import JobRejectedError
@@ -32,14 +35,18 @@ class Rollback:
         release: Release,
         *,
         local_images: Mapping[str, str] | None = None,
+        restore: ConfigurationRestore | None = None,
     ) -> None:
         """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not.
 
         `local_images` maps image names to IDs. If it is omitted, Docker is queried and missing images are pulled.
+        Without `restore`, the configuration is left as it is.
         """
         self.project = project
         self.project_state = state
         self.release = release
+        self.restore = restore
+        self._kept_variables = history.configurations.compare(history.configurations.running_id, release.configuration)
         self.images = {service: image for service, image in release.images.items() if service in state.containers}
         if not self.images:
             raise JobRejectedError(f"None of the services of {release.version} is still part of the project.")
@@ -53,7 +60,7 @@ class Rollback:
             is_unhealthy = any(container.problem for container in state.containers[service])
             if runs_target_image:
                 unchanged_services.append(service)  # may still be restarted, if it is unhealthy
-            if is_unhealthy or not runs_target_image:
+            if is_unhealthy or not runs_target_image or (restore and service in restore.services):
                 self.restarted_services.append(service)
         self._check_files_in_use()
 
@@ -105,7 +112,9 @@ class Rollback:
         notes = []
         for service in self.restarted_services:
             current = self.project_state.describe_service(service, self.labels)
-            notes.append(("ok", f"{service}: {current} → {self.images[service].label}. The image is on the server."))
+            target = self.images[service].label
+            change = f"keeps the image {target}" if current == target else f"{current} → {target}"
+            notes.append(("ok", f"{service}: {change}. The image is on the server."))
         if self.restarted_services:
             services = ", ".join(self.restarted_services)
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
@@ -113,12 +122,16 @@ class Rollback:
         untouched = sorted(service for service in self.config.services if service not in self.restarted_services)
         if untouched:
             notes.append(("ok", f"Not changed or restarted: {', '.join(untouched)}."))
-        return notes + self.edits.list_notes()
+        return notes + self._list_edit_notes()
+
+    def _list_edit_notes(self) -> list[tuple[str, str]]:
+        return [*(self.restore.list_notes() if self.restore else ()), *self.edits.list_notes()]
 
     def execute(self, wait_seconds: int) -> JobResult:
         """Edit the project, replace the containers and wait until they are healthy."""
-        self.edits.apply()
-        for _level, note in self.edits.list_notes():
+        with self.restore.apply() if self.restore else nullcontext():
+            self.edits.apply()
+        for _level, note in self._list_edit_notes():
             self.project.context.log(note)
         error_message = self.edits.apply_tags()  # empty on success
         if not error_message and self.restarted_services:
@@ -201,9 +214,9 @@ class Rollback:
         changed = set()
         for service in self.restarted_services:
             containers = self.project_state.containers[service]
-            if not containers:
+            if not containers or (self.restore and service in self.restore.target.values):  # checked already
                 continue
-            running_environment = containers[0].environment  # one replica stands for the service
+            running_environment = containers[0].settings  # one replica stands for the service
             planned_environment = self.config.services[service].get("environment") or {}
             for name, value in planned_environment.items():
                 running_value = running_environment.get(name, "")
@@ -233,6 +246,9 @@ class Rollback:
         removed_services = sorted(set(self.release.images) - common_services)
         if removed_services:
             yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed_services)}."
+        if self._kept_variables and not self.restore:
+            names = join_names(self._kept_variables)
+            yield f"The configuration is not restored. These variables stay different from {version}: {names}."
         if self.changed_variables:
             yield f"These variables will differ from the running containers: {', '.join(self.changed_variables)}."
         if jobs := self._list_unrestored_one_off_services():

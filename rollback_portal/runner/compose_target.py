@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -10,10 +11,12 @@ from pathlib import Path
 
 from rollback_portal.runner import compose_access
 from rollback_portal.runner.access import AccessProblem
+from rollback_portal.runner.compose_configuration import join_names
 from rollback_portal.runner.compose_edits import Hold
-from rollback_portal.runner.compose_history import MAX_RELEASES, History, Release, get_main_image
+from rollback_portal.runner.compose_history import MAX_RELEASES, History, Release, Switch, get_main_image
 from rollback_portal.runner.compose_images import ImageName
 from rollback_portal.runner.compose_project import Project, ProjectConfig, ProjectSettings
+from rollback_portal.runner.compose_restore import ConfigurationRestore
 from rollback_portal.runner.compose_rollback import Rollback
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.locks import hold_lock, is_locked
@@ -53,18 +56,25 @@ class ComposeTarget:
         }
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Accept `status` without arguments, and `preflight` and `rollback` with a release."""
+        """Accept `status` without arguments, and `preflight` and `rollback` with a release.
+
+        A rollback changes the configuration only as far as `configuration_changes`, from its preflight, covers.
+        """
         if job.operation == "status" and not job.arguments:
             return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
-        reference = job.arguments.get("release")
-        is_release_job = job.operation in ("preflight", "rollback") and len(job.arguments) == 1
-        if not is_release_job or not isinstance(reference, str):
+        arguments = dict(job.arguments)
+        reference = arguments.pop("release", None)
+        restores = arguments.pop("restore_configuration", False) is True
+        approved_changes = arguments.pop("configuration_changes", [])
+        is_release_job = job.operation in ("preflight", "rollback") and not arguments
+        if not is_release_job or not isinstance(reference, str) or not isinstance(approved_changes, list):
             raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
         if job.operation == "preflight":
             return PreparedJob(
-                partial(self._run_preflight, reference), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
+                partial(self._run_preflight, reference, restores), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
             )
-        return PreparedJob(partial(self._roll_back, reference), read_only=False, timeout_seconds=self.timeout_seconds)
+        roll_back = partial(self._roll_back, reference, restores, approved_changes)
+        return PreparedJob(roll_back, read_only=False, timeout_seconds=self.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test Docker, the project's configuration and the files that a rollback would edit."""
@@ -92,7 +102,7 @@ class ComposeTarget:
                 current = self._record(history, state, local_images)
             current_reference = current.reference if current else ""
             pending = None  # a release that is configured but not running
-            if not is_rolling_back:
+            if not is_rolling_back and (current or not state.image_ids):
                 pending = _find_pending_release(history, state, current_reference, local_images)
             hold_report = None
             if hold.services:  # some services are pinned
@@ -101,16 +111,19 @@ class ComposeTarget:
                     hold_report["pending_release"] = pending.reference if pending else ""
             history.save(current_reference)
 
-        releases = history.list_releases()
         labels = {image_id: image.label for image_id, image in history.get_images_by_id().items()}
         detail = state.describe(labels)
         if pending:
             detail += f" The project already names {pending.version}, so “docker compose up” would start it."
+        if state.image_ids and not current and not is_rolling_back:
+            detail += " A change of configuration has reached only some of the containers."
         data = {
             "current": current_reference,
             "detail": context.mask(detail),
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
-            "releases": [_serialise_release(release, local_images) for release in releases],
+            "releases": [_serialise_release(release, history, local_images) for release in history.list_releases()],
+            "configurations": history.configurations.serialise_variables(),
+            "warnings": history.configurations.list_access_warnings(),
             "hold": hold_report,
             "processes": state.serialise_processes() if current else None,
             "dependencies": state.serialise_dependencies(),
@@ -127,9 +140,9 @@ class ComposeTarget:
         if has_missing_or_mixed_images or is_locked(rollback_lock):
             return history.find(state.image_ids)
         was_history_empty = not history.releases
-        release = history.find(state.image_ids)
+        release = history.record(state)
         if release is None:
-            release = self._add_running_release(history, state)
+            return None
         if state.problem:
             history.mark_unhealthy(release)
         else:
@@ -139,58 +152,82 @@ class ComposeTarget:
         history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
         return release
 
-    @staticmethod
-    def _add_running_release(history: History, state: ProjectState) -> Release:
-        # The caller has checked that a service's containers all run the same image, so the first one represents them.
-        container_by_service = {service: containers[0] for service, containers in state.containers.items()}
-        images = history.describe_container_images(container_by_service)
-        created_at = max(container.created_at for container in container_by_service.values())
-        return history.add(images, created_at, has_served=None)  # unknown until it is seen healthy
-
-    def _run_preflight(self, reference: str, context: JobContext) -> JobResult:
+    def _run_preflight(self, reference: str, restores: bool, context: JobContext) -> JobResult:
         """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
         notes = []
         refusals = []
         deploy_mode: ComposeDeployMode | None = None
+        restore = None
         try:
-            rollback = self._plan(reference, context)
+            rollback = self._plan(reference, restores, context)
+            restore = rollback.restore
             notes = rollback.list_notes()
             deploy_mode = rollback.deploy_mode
         except JobRejectedError as error:
             refusals.append(context.mask(str(error)))
         masked_notes = [[level, context.mask(text)] for level, text in notes]
-        data = {"notes": masked_notes, "refusals": refusals, "deploy_mode": deploy_mode}
+        data = {
+            "notes": masked_notes,
+            "refusals": refusals,
+            "deploy_mode": deploy_mode,
+            "risks": [context.mask(risk) for risk in restore.list_risks()] if restore else [],
+            "configuration_changes": sorted(restore.tokens) if restore else [],
+        }
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
-    def _roll_back(self, reference: str, context: JobContext) -> JobResult:
-        rollback = self._plan(reference, context)
+    def _roll_back(self, reference: str, restores: bool, approved_changes: list[str], context: JobContext) -> JobResult:
+        rollback = self._plan(reference, restores, context)
+        if rollback.restore and any(token not in approved_changes for token in rollback.restore.tokens):
+            raise JobRejectedError(
+                "The configuration is not the one that was reviewed, so it is not restored. Plan the rollback again."
+            )
         with hold_lock(context.state_directory / SWITCH_LOCK):
             with hold_lock(context.state_directory / HISTORY_LOCK):
                 history = History(rollback.project)
                 # If services were added or removed since the target release, the resulting set of images differs from
                 # its original one. Record that set as an alias, so that it is still recognised as the target.
                 history.add_alias(rollback.expected_image_ids, rollback.release.reference)
+                history.switch = Switch(rollback.release.reference, restores_configuration=bool(rollback.restore))
                 history.save()
             wait_seconds = max(1, round(self.health_timeout_seconds))
-            return rollback.execute(wait_seconds)
+            result = rollback.execute(wait_seconds)
+        # Record the result before the team can change it. If that fails, the next status job does it.
+        with suppress(JobRejectedError):
+            _state, _history, current_reference = self._refresh_history(rollback.project)
+            if rollback.restore and result.exit_code == 0 and current_reference != rollback.release.reference:
+                message = "The containers were replaced, but their configuration still differs from the target's."
+                return JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
+        return result
 
-    def _plan(self, reference: str, context: JobContext) -> Rollback:
-        """Record the running release, then return a checked rollback to `reference`. Raises JobRejectedError."""
-        project = Project(self.settings, context)
+    def _refresh_history(self, project: Project) -> tuple[ProjectState, History, str]:
+        """Record the running release. Return the state, the history and that release's reference, if it has one."""
         state = ProjectState.read(project)
-        with hold_lock(context.state_directory / HISTORY_LOCK):
+        with hold_lock(project.context.state_directory / HISTORY_LOCK):
             history = History(project)
             state = _detect_partial_deployment(history, state, Hold.read(project))
             current = self._record(history, state, project.list_local_images())
             current_reference = current.reference if current else ""
             history.save(current_reference)
+        return state, history, current_reference
+
+    def _plan(self, reference: str, restores: bool, context: JobContext) -> Rollback:
+        """Record the running release, then return a checked rollback to `reference`. Raises JobRejectedError.
+
+        The configuration is restored if `restores` asks for it, or if nothing else differs.
+        """
+        project = Project(self.settings, context)
+        state, history, current_reference = self._refresh_history(project)
         release = history.get(reference)
         if release is None:
             raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
-        rollback = Rollback(project, state, history, release)
         is_other_release = current_reference != release.reference
+        matches = history.list_matches(state.image_ids)
+        restore = None
+        if restores or (is_other_release and release in matches):
+            restore = ConfigurationRestore(project, state, history.configurations, release)
+        rollback = Rollback(project, state, history, release, restore=restore)
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
-        if is_other_release and has_same_images:
+        if is_other_release and has_same_images and not restore:
             raise JobRejectedError(
                 f"{release.version} differs from the current release only in which services exist, and a rollback "
                 "does not change the Compose file."
@@ -264,17 +301,21 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
     return {service: local_images.get(name.key, "") for service, name in names.items()}
 
 
-def _serialise_release(release: Release, local_images: Mapping[str, str]) -> dict[str, object]:
+def _serialise_release(release: Release, history: History, local_images: Mapping[str, str]) -> dict[str, object]:
     """Describe a release for the portal. An image that is not on this host can be pulled only if it has a digest."""
     main_image = get_main_image(release.images)
     _repository, _, main_digest = main_image.digest.partition("@")
     images = [main_image, *release.images.values()]  # repeats the main image, to put it first in `images_to_pull`
     absent_images = [image for image in images if image.id not in local_images]
     pullable_digests = [image.digest for image in absent_images if image.digest]
+    configurations = history.configurations
     return {
         "reference": release.reference,
         "version": release.version,
-        "aliases": [release.version],  # lets CI identify the release by version, since it never sees our reference
+        # CI never sees our reference, so the version names the release that ran last with it.
+        "aliases": [release.version] if history.get(release.version) == release else [],
+        "configuration": release.configuration if release.configuration in configurations.snapshots else "",
+        "differing_variables": join_names(configurations.compare(configurations.running_id, release.configuration)),
         "created_at": release.created_at,
         "commit": main_image.commit,
         "image_digest": main_digest or main_image.id,

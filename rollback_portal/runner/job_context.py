@@ -32,7 +32,7 @@ class RunningJob:
     ) -> JobResult:
         """Run a process and stream its output to the job's log, with secrets masked.
 
-        With `capture`, only stderr is streamed, and stdout is returned unmasked in `data["stdout"]`.
+        With `capture`, nothing is streamed, and stdout is returned unmasked in `data["stdout"]`.
         """
         secret_filter = self.masker.create_filter()
         process_log = OutputExcerpt()  # `self.output` is the log of the whole job
@@ -40,7 +40,8 @@ class RunningJob:
 
         def write_to_logs(text: str) -> None:
             process_log.append(text)
-            self.output.append(text)
+            if not capture:  # an error from `docker compose config` can quote a secret
+                self.output.append(text)
 
         def mask_and_log(chunk: bytes) -> None:
             write_to_logs(secret_filter.feed(chunk))
@@ -54,7 +55,7 @@ class RunningJob:
 
         buffered_text = secret_filter.finish(was_cut_off=result.exit_code is None)
         write_to_logs(buffered_text)
-        if not process_log.is_at_line_start:
+        if not capture and not process_log.is_at_line_start:
             self.output.append("\n")  # so that the next process's output starts on its own line
 
         if len(stdout) > MAX_CAPTURED_BYTES:  # check again, as the process may have exited before it was stopped

@@ -15,7 +15,7 @@ from rollback_portal.runner.configuration import load_configuration
 from rollback_portal.runner.local_journal import LocalJournal
 from rollback_portal.runner.local_rollback import perform_rollback
 from rollback_portal.runner.local_session import become_service_user
-from rollback_portal.runner.local_target import ListedRelease, LocalStatus, LocalTarget, list_local_targets
+from rollback_portal.runner.local_target import ListedRelease, LocalPlan, LocalStatus, LocalTarget, list_local_targets
 from rollback_portal.runner.output import JobOutput
 from rollback_portal.runner.portal_client import PortalClient, PortalError
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION, LocalOutcome
@@ -23,7 +23,7 @@ from rollback_portal.runner.service import ExitCode
 from rollback_portal.runner.state import StateError, load_identity
 from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
 
-HEADINGS = ("RELEASE", "DATE", "COMMIT", "IMAGE", "REFERENCE", "STATUS")
+HEADINGS = ("RELEASE", "DATE", "COMMIT", "IMAGE", "REFERENCE", "STATUS", "VARIABLES THAT DIFFER")
 SHORT_COMMIT_LENGTH = 12
 
 
@@ -34,6 +34,9 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     rollback = _add_parser(subparsers, "rollback", "Roll back without the portal, and report it to the audit log.")
     rollback.set_defaults(handler=_roll_back)
     rollback.add_argument("release", metavar="RELEASE", help="a version, commit, image or reference from “releases”")
+    rollback.add_argument(
+        "--restore-configuration", action="store_true", help="also restore the variables that the release ran with"
+    )
     rollback.add_argument("--reason", default="", metavar="TEXT", help="recorded in the audit log")
     rollback.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
 
@@ -86,10 +89,13 @@ def _roll_back(options: argparse.Namespace) -> ExitCode:
         if release == status.current and not status.problem:
             print(f"{release.name} is already running. Nothing was changed.")
             return ExitCode.OK
-        _print_plan(target, status, release, user)
+        current_name = status.current.name if status.current else "an unknown release"
+        print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
+        plan = target.plan_switch(release, restore_configuration=options.restore_configuration)
+        _print_plan(plan, user)
         if not options.yes:
             _require_confirmation(release)
-        entry = perform_rollback(target, status, release, _TerminalOutput(), user=user, reason=options.reason)
+        entry = perform_rollback(target, status, plan, _TerminalOutput(), user=user, reason=options.reason)
     except JobRejectedError as error:
         print(f"Error: {error} Nothing was changed.", file=sys.stderr)
         return ExitCode.FAILED
@@ -100,10 +106,8 @@ def _roll_back(options: argparse.Namespace) -> ExitCode:
     return ExitCode.OK if entry.outcome is LocalOutcome.SUCCEEDED else ExitCode.FAILED
 
 
-def _print_plan(target: LocalTarget, status: LocalStatus, release: ListedRelease, user: str) -> None:
-    current_name = status.current.name if status.current else "an unknown release"
-    print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
-    for change in target.list_changes(release):
+def _print_plan(plan: LocalPlan, user: str) -> None:
+    for change in plan.changes:
         print(f"  - {change}")
     print("Approvals, freezes, known bad releases and database migrations are not checked.")
     print(f"The portal's audit log will record this change as made by {user}.", flush=True)
@@ -142,7 +146,7 @@ class _TerminalOutput(JobOutput):
 
 def _format_status(target: LocalTarget, status: LocalStatus) -> str:
     lines = [f"[{target}] {status.detail}"]
-    lines += [f"Warning: {warning}" for warning in (status.problem, status.hold_reason) if warning]
+    lines += [f"Warning: {warning}" for warning in (status.problem, *status.warnings) if warning]
     rows = [_list_cells(release, status) for release in status.releases]
     lines += _format_table(rows) if rows else ["No releases are known."]
     return "\n".join(lines) + "\n"
@@ -153,9 +157,18 @@ def _list_cells(release: ListedRelease, status: LocalStatus) -> list[str]:
     if release.created_at:
         date = f"{datetime.fromisoformat(release.created_at).astimezone():%Y-%m-%d %H:%M:%S %Z}"
     commit = release.commit[:SHORT_COMMIT_LENGTH]
-    is_identified_by_name = release.name in (release.reference, *release.aliases)
-    reference = "" if is_identified_by_name else release.reference
-    return [release.name, date, commit, shorten_id(release.image_digest), reference, _describe_release(release, status)]
+    is_name_unique = sum(other.name == release.name for other in status.releases) == 1
+    reference = "" if is_name_unique and release.name in (release.reference, *release.aliases) else release.reference
+    image = shorten_id(release.image_digest)
+    return [
+        release.name,
+        date,
+        commit,
+        image,
+        reference,
+        _describe_release(release, status),
+        release.differing_variables,
+    ]
 
 
 def _describe_release(release: ListedRelease, status: LocalStatus) -> str:

@@ -10,7 +10,7 @@ import uuid
 from dataclasses import replace
 
 from rollback_portal.runner.local_journal import LocalJournal, LocalRollback
-from rollback_portal.runner.local_target import ListedRelease, LocalStatus, LocalTarget
+from rollback_portal.runner.local_target import ListedRelease, LocalPlan, LocalStatus, LocalTarget
 from rollback_portal.runner.locks import lock_target
 from rollback_portal.runner.output import JobOutput
 from rollback_portal.runner.protocol import JobResult, JobStatus, LocalOutcome
@@ -20,7 +20,7 @@ logger = logging.getLogger(__name__)
 
 
 def perform_rollback(
-    target: LocalTarget, status: LocalStatus, release: ListedRelease, output: JobOutput, *, user: str, reason: str
+    target: LocalTarget, status: LocalStatus, plan: LocalPlan, output: JobOutput, *, user: str, reason: str
 ) -> LocalRollback:
     """Switch to the release under the target's lock, and return the finished journal entry.
 
@@ -39,12 +39,12 @@ def perform_rollback(
             user=user,
             reason=reason,
             previous=previous,
-            release=release,
-            is_rollback=previous is None or status.is_older(release, previous),  # assumed if `previous` is unknown
+            release=plan.release,
+            is_rollback=previous is None or status.is_older(plan.release, previous),  # assumed if `previous` is unknown
             started_at=time.time(),
         )
         with journal.begin(entry):
-            result = _switch(target, release, output)
+            result = _switch(target, plan, output)
             message = result.message
             if result.exit_code and not message:
                 message = f"The rollback command exited with code {result.exit_code}."
@@ -68,14 +68,14 @@ def _find_replaced_release(status: LocalStatus, last_attempt: LocalRollback | No
     return last_attempt.previous if is_half_switched else status.current
 
 
-def _switch(target: LocalTarget, release: ListedRelease, output: JobOutput) -> JobResult:
+def _switch(target: LocalTarget, plan: LocalPlan, output: JobOutput) -> JobResult:
     """Run the switch. Ctrl-C and SIGTERM stop it, but a lost SSH connection does not."""
     stop_requested = threading.Event()
     signal.signal(signal.SIGHUP, lambda *_: None)
     for signal_number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(signal_number, lambda *_: stop_requested.set())
     try:
-        return target.switch(release, output, lambda: "It was cancelled." if stop_requested.is_set() else "")
+        return target.switch(plan, output, lambda: "It was cancelled." if stop_requested.is_set() else "")
     except JobRejectedError as error:
         return JobResult(JobStatus.REJECTED, str(error))
     except OSError as error:

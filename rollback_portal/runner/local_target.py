@@ -37,6 +37,7 @@ class ListedRelease:
     available: bool = True
     served: bool | None = None
     never_healthy: bool = False
+    differing_variables: str = ""  # the names whose values differ from those that run now
 
     @classmethod
     def parse(cls, values: Mapping[str, Any]) -> ListedRelease:
@@ -68,7 +69,7 @@ class LocalStatus:
     current: ListedRelease | None
     detail: str
     problem: str
-    hold_reason: str
+    warnings: Sequence[str]
 
     def resolve(self, text: str) -> ListedRelease:
         """Return the one release that a user means. Raises JobRejectedError."""
@@ -80,6 +81,10 @@ class LocalStatus:
             matches = [release for release in self.releases if release.matches(text)]
         if not matches:
             raise JobRejectedError(f"No release matches “{text}”. Use a name from the list.")
+        # Of one version's configurations, the name means the one that ran last, unless that is still running.
+        named = [release for release in matches if release.name in release.aliases and release != self.current]
+        if len(named) == 1 and all(release.name == named[0].name for release in matches):
+            return named[0]
         if len(matches) > 1:
             references = ", ".join(release.reference for release in matches)
             raise JobRejectedError(f"“{text}” matches several releases. Use one of: {references}.")
@@ -93,6 +98,15 @@ class LocalStatus:
         if other.reference not in newest_first:
             return True  # assume that an unlisted release is newer than all listed ones
         return newest_first.index(release.reference) > newest_first.index(other.reference)
+
+
+@dataclass(frozen=True)
+class LocalPlan:
+    """A checked switch: what the user confirms, and the arguments of the job that does exactly that."""
+
+    release: ListedRelease
+    changes: Sequence[str]
+    arguments: Mapping[str, object]
 
 
 @dataclass(frozen=True)
@@ -120,20 +134,25 @@ class LocalTarget:
             releases_by_reference = {release.reference: release for release in releases}
             current = releases_by_reference.get(reference, ListedRelease(reference))
         hold = data.get("hold") or {}  # set while an earlier rollback pins the images
-        return LocalStatus(releases, current, data["detail"], data["problem"], hold.get("reason", ""))
+        warnings = [warning for warning in (hold.get("reason"), *data.get("warnings", ())) if warning]
+        return LocalStatus(releases, current, data["detail"], data["problem"], warnings)
 
-    def list_changes(self, release: ListedRelease) -> list[str]:
+    def plan_switch(self, release: ListedRelease, *, restore_configuration: bool = False) -> LocalPlan:
         """Check that the target can switch to the release, and describe what that would change."""
-        job = Job(self.kind, self.name, "preflight", {"release": release.reference})
-        data = self._read(job, PREFLIGHT_TIMEOUT_SECONDS)
+        arguments: dict[str, object] = {"release": release.reference}
+        if restore_configuration:
+            arguments["restore_configuration"] = True
+        data = self._read(Job(self.kind, self.name, "preflight", arguments), PREFLIGHT_TIMEOUT_SECONDS)
         if data["refusals"]:
             raise JobRejectedError(" ".join(data["refusals"]))
-        return [text if level == "ok" else f"Warning: {text}" for level, text in data["notes"]]
+        if tokens := data.get("configuration_changes"):
+            arguments |= {"restore_configuration": True, "configuration_changes": tokens}
+        changes = [text if level == "ok" else f"Warning: {text}" for level, text in data["notes"]]
+        return LocalPlan(release, [*changes, *(f"Warning: {risk}" for risk in data.get("risks", ()))], arguments)
 
-    def switch(self, release: ListedRelease, output: JobOutput, get_stop_reason: Callable[[], str]) -> JobResult:
+    def switch(self, plan: LocalPlan, output: JobOutput, get_stop_reason: Callable[[], str]) -> JobResult:
         """Switch to the release. The caller holds the target's lock."""
-        job = Job(self.kind, self.name, "rollback", {"release": release.reference})
-        return self._run(job, output, get_stop_reason)
+        return self._run(Job(self.kind, self.name, "rollback", plan.arguments), output, get_stop_reason)
 
     def _read(self, job: Job, timeout_seconds: float | None = None) -> Mapping[str, Any]:
         result = self._run(job, JobOutput(), lambda: "", timeout_seconds)

@@ -48,6 +48,7 @@ class ComposeFeature(StrEnum):
 
     SERVICE_ROLES = "service_roles"
     BLOCKED_IMAGES = "blocked_images"
+    CONFIGURATION = "configuration"
 
 
 class JobStatus(StrEnum):

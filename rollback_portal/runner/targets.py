@@ -30,7 +30,7 @@ class JobContext(Protocol):
     ) -> JobResult:
         """Run a process without a shell, within the job's remaining time, and stream its masked output to the portal.
 
-        With `capture`, standard output is not streamed but returned unmasked in `data["stdout"]`, for the target to
+        With `capture`, nothing is streamed. Standard output is returned unmasked in `data["stdout"]`, for the target to
         parse; `output` then holds only standard error. The status is `REJECTED` if the process could not be started.
         """
 

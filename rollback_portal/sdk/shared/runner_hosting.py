@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
@@ -19,6 +18,7 @@ from rollback_portal.sdk.capabilities.hosting import (
     ProductionPin,
 )
 from rollback_portal.sdk.capabilities.images import ContainerImage
+from rollback_portal.sdk.capabilities.variables import Variable
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -29,6 +29,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
+    Parameter,
     ProviderError,
     ResolvedParameters,
 )
@@ -58,6 +59,20 @@ DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its ow
 MAX_RELEASES, MAX_ALIASES = 100, 5
 MAX_IMAGES = 50
 UPGRADE_INSTRUCTION = "Upgrade the runner: download runner.pyz again and restart it."
+RESTORE_CONFIGURATION = Parameter(
+    "restore_configuration",
+    "Restore the configuration",
+    "yes_no",
+    required=False,
+    help="Also restore the variables that the release ran with. Implied if nothing else differs.",
+)
+CONFIGURATION_CHANGES = Parameter(
+    "configuration_changes",
+    "Approved configuration changes",
+    "list",
+    required=False,
+    help="Set during planning: opaque tokens for the values that are swapped.",
+)
 ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
@@ -83,6 +98,7 @@ class TargetStatus:
     pending_release: str = ""
     processes: tuple[ProcessStatus, ...] | None = None
     dependencies: tuple[DependencyStatus, ...] | None = None
+    warnings: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -131,6 +147,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         findings = [Finding("ok" if is_healthy else "warning", status.summary, code="live")]
         if status.pin:  # new deployments are blocked on the server
             findings.append(Finding("warning", status.pin.reason, code="hold"))
+        findings += [Finding("warning", warning, code="project") for warning in status.warnings]
         candidates = [
             release for release in status.deployments if release.ready and release.reference != status.current
         ]
@@ -157,7 +174,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             observe=self._observe_switch,
             apply=self._run_switch,
             resolve_parameters=self._review_switch,
-            inverse_of=partial(build_inverse, self.action(action)),
+            inverse_of=self._build_inverse,
             list_lasting_effects=lambda call: self.lasting_effects,
         )
 
@@ -168,7 +185,7 @@ class RunnerHostingProvider(BaseHostingProvider):
     def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Ask the runner whether it can switch to the release."""
         try:
-            data = self._read(access, "preflight", release=call.parameters["deployment"])
+            data = self._read(access, "preflight", **_build_arguments(call))
         except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
             return ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
         try:
@@ -178,9 +195,18 @@ class RunnerHostingProvider(BaseHostingProvider):
                 notes.append((level, str(text)))
             refusals = [str(text) for text in data.get("refusals", ())]
             next_actions = self.list_next_actions(data) if call.action == ROLLBACK.name else ()
-            return ResolvedParameters(notes=notes, refusals=refusals, next_actions=next_actions)
+            parameters: dict[str, object] = {}
+            if tokens := [str(token) for token in data.get("configuration_changes", ())]:
+                parameters = {RESTORE_CONFIGURATION.name: True, CONFIGURATION_CHANGES.name: tokens}
+            risks = [str(text) for text in data.get("risks", ())]
+            return ResolvedParameters(parameters, notes, refusals=refusals, risks=risks, next_actions=next_actions)
         except (TypeError, ValueError):
             return ResolvedParameters(notes=(("warning", "The runner returned an invalid check of the release."),))
+
+    def _build_inverse(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that undoes the switch, including any change of configuration."""
+        inverse = build_inverse(self.action(call.action), call, baseline)
+        return replace(inverse, parameters={**call.parameters, **inverse.parameters}) if inverse else None
 
     def _observe_switch(
         self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
@@ -209,12 +235,11 @@ class RunnerHostingProvider(BaseHostingProvider):
 
     def _run_switch(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Run the rollback job once and wait for its result."""
-        arguments = {"release": call.parameters["deployment"]}
         job = Job(
             self.runner_kind,
             _get_target_name(access),
             "rollback",
-            arguments,
+            _build_arguments(call),
             read_only=False,
             timeout_seconds=attempt.deadline_seconds,
         )
@@ -257,7 +282,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         )
         return live, status.pin
 
-    def _read(self, access: ConnectionConfig, operation: str, **arguments: str) -> Mapping[str, Any]:
+    def _read(self, access: ConnectionConfig, operation: str, **arguments: object) -> Mapping[str, Any]:
         job = Job(
             self.runner_kind,
             _get_target_name(access),
@@ -272,7 +297,8 @@ class RunnerHostingProvider(BaseHostingProvider):
         """Ask the runner for the server's releases, which one is running, and whether the server is pinned to one."""
         data = self._read(access, "status")
         try:
-            deployments = tuple(_parse_release(release) for release in data["releases"][:MAX_RELEASES])
+            configurations = data.get("configurations", {})
+            deployments = tuple(_parse_release(release, configurations) for release in data["releases"][:MAX_RELEASES])
             # Only Compose targets report these two, and not on older runners.
             processes = data.get("processes")
             dependencies = data.get("dependencies")
@@ -281,6 +307,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 detail=str(data["detail"]),
                 problem=str(data.get("problem") or ""),
                 deployments=deployments,
+                warnings=tuple(map(str, data.get("warnings", ()))),
                 processes=None if processes is None else tuple(map(_parse_process, processes)),
                 dependencies=None if dependencies is None else tuple(map(_parse_dependency, dependencies)),
             )
@@ -310,7 +337,20 @@ def _get_target_name(access: ConnectionConfig) -> str:
     return access.settings.get("target", "").strip()
 
 
-def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
+def _build_arguments(call: ActionCall) -> dict[str, object]:
+    """Return the arguments of a switch's job. Unset ones are left out, because older runners reject them."""
+    names = (RESTORE_CONFIGURATION.name, CONFIGURATION_CHANGES.name)
+    options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
+    return {"release": call.parameters["deployment"], **options}
+
+
+def _parse_release(release: Mapping[str, Any], configurations: Mapping[str, Mapping[str, str]]) -> HostedDeployment:
+    """`configurations` has a token for each variable, by configuration ID."""
+    configuration = sanitise_text(release.get("configuration"))
+    variables = None
+    if configuration in configurations:
+        tokens = configurations[configuration]
+        variables = tuple(Variable(sanitise_text(name), sanitise_text(token)) for name, token in tokens.items())
     is_available = bool(release["available"])
     has_served = release.get("served")  # None if unknown
     aliases = release.get("aliases", ())[:MAX_ALIASES]
@@ -328,6 +368,8 @@ def _parse_release(release: Mapping[str, Any]) -> HostedDeployment:
         never_healthy=bool(release.get("never_healthy")),
         needs_download=bool(release.get("needs_download")),
         images=tuple(ContainerImage(str(name)) for name in image_names),
+        configuration=configuration,
+        variables=variables,
     )
 
 

@@ -6,10 +6,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from rollback_portal.sdk.contract import CommandLine, Field
+from rollback_portal.sdk.contract import ActionCall, CommandLine, ConnectionConfig, Field, ResolvedParameters
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.runners import ComposeDeployMode, ComposeFeature, JobKind
-from rollback_portal.sdk.shared.runner_hosting import ACTIONS, RunnerHostingProvider
+from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
+from rollback_portal.sdk.shared.runner_hosting import (
+    ACTIONS,
+    CONFIGURATION_CHANGES,
+    RESTORE_CONFIGURATION,
+    RunnerHostingProvider,
+)
 
 DATA_STORES = "db|*[-_]db|db[-_]*|database|*postgres*|pg|pgbouncer|mysql*|mariadb*|mongo*|redis*|valkey*|rabbitmq|minio"
 UP = CommandLine(
@@ -52,9 +58,11 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
+SWITCH_PARAMETERS = (DEPLOYMENT, RESTORE_CONFIGURATION, CONFIGURATION_CHANGES)
 RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
     ComposeFeature.BLOCKED_IMAGES: "report every deployment that a rollback blocks",
+    ComposeFeature.CONFIGURATION: "track and restore the configuration",
 }
 
 
@@ -75,14 +83,34 @@ class Compose(RunnerHostingProvider):
     )
     # A switch sets the same images however often it runs, and the runner rejects one while another is running.
     actions = tuple(
-        replace(action, commands=COMMANDS, safe_to_retry_manually=True) if action.serves_traffic else action
+        replace(
+            action,
+            parameters=SWITCH_PARAMETERS,
+            commands=COMMANDS,
+            safe_to_retry_manually=True,
+        )
+        if action.serves_traffic
+        else action
         for action in ACTIONS
     )
     support = "https://docs.docker.com/compose/support-and-feedback/"
-    lasting_effects = (
-        "Only the images are rolled back. The Compose file and environment variables keep their current values.",
-        "Volumes and databases are not rolled back.",
-    )
+
+    def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
+        """Return what a switch leaves as it is."""
+        if not self.action(call.action).serves_traffic:
+            return ()
+        files = "Only the images are rolled back. The Compose file and environment variables keep their current values."
+        if call.parameters.get(RESTORE_CONFIGURATION.name):
+            files = "The Compose file is not rolled back."
+        return (files, "Volumes and databases are not rolled back.")
+
+    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Refuse to restore a configuration through a runner that has recorded none."""
+        if call.parameters.get(RESTORE_CONFIGURATION.name) and (
+            message := self.describe_missing_features(access, ComposeFeature.CONFIGURATION)
+        ):
+            return ResolvedParameters(refusals=[message])
+        return super().resolve_parameters(access, call)
 
     def list_next_actions(self, preflight: Mapping[str, Any]) -> Sequence[Consequence]:
         """Return the consequences of the runner's edit. An older runner describes them in its notes instead."""
