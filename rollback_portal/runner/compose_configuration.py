@@ -276,12 +276,12 @@ def create_private_file(directory: Path, text: str) -> Iterator[Path]:
 
 
 def _read_private_file(path: Path) -> str:
-    """Return the text, or "" if the file is missing or another job has replaced it. Raises JobRejectedError."""
+    """Return the text, or "" if the file is missing, unreadable or another job's. Raises JobRejectedError."""
     try:
         with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW)) as file:
             is_replaced = has_only_file_capabilities() and os.fstat(file.fileno()).st_uid != 0
             return "" if is_replaced else file.read().decode(errors="replace")
-    except FileNotFoundError:
+    except (FileNotFoundError, PermissionError):  # a runner without the capabilities starts again
         return ""
     except OSError as error:
         raise JobRejectedError(f"The runner cannot read {path} ({error.strerror}).") from None

@@ -144,7 +144,7 @@ class ConfigurationRestore:
         return [difference.name]
 
     def _build_files(self) -> dict[Path, str]:
-        return {path: _edit_assignments(read_file(path) or "", values) for path, values in self._edits.items()}
+        return {path: edit_assignments(read_file(path) or "", values) for path, values in self._edits.items()}
 
     def _preview(self, files: Mapping[Path, str]) -> ProjectConfig:
         """Return the configuration with edited copies in place of the env files."""
@@ -182,7 +182,7 @@ class ConfigurationRestore:
             )
 
 
-def _edit_assignments(env_text: str, values: Mapping[str, str | None]) -> str:
+def edit_assignments(env_text: str, values: Mapping[str, str | None]) -> str:
     """Return an env file with these values, written as given. None deletes a variable."""
     missing = {name: value for name, value in sorted(values.items()) if value is not None}
     newline = "\r\n" if "\r\n" in env_text else "\n"

@@ -98,3 +98,16 @@ def test_link_in_a_project_must_belong_to_root_or_the_owner_of_its_target(server
 
     assert shared.read_text() == expected
     assert ("JobRejectedError" in check.stderr) is (expected == "TAG=2")
+
+
+def test_other_jobs_can_neither_read_nor_supply_configuration_values(server):
+    load = "store = compose_history.History(build_project()).configurations\n"
+    path = server / "state" / "configurations.json"
+    run_as_runner(server, f"{load}store.running_id = 'recorded'\nstore.save([])")
+    assert run_as_runner(server, f"{load}print(store.running_id)").stdout == "recorded\n"
+    read = "Path('state/configurations.json').read_text()"
+    assert "Permission denied" in run_as_runner(server, read, has_capabilities=False).stderr
+
+    os.chown(path, RUNNER_ID, RUNNER_ID)  # as if a job had replaced it
+
+    assert run_as_runner(server, f"{load}print(store.running_id)").stdout == "\n"

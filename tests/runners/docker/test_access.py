@@ -184,7 +184,8 @@ def test_local_rollback_as_root_of_latest_images_that_the_portal_never_saw(serve
     bad, good = [line.split()[0] for line in listing.splitlines() if line.startswith("latest-")]
     run_as_root("rollback", good.removeprefix("latest-"), "--yes")
     assert project.get_version() == "good"
-    assert {path.stat().st_uid for path in runner.state_directory.rglob("*")} == {RUNNER_ID}
+    paths = [path for path in runner.state_directory.rglob("*") if path.stat().st_uid != RUNNER_ID]
+    assert [path.name for path in paths] == ["configurations.json"], "other jobs must not read it"
 
     server.allow_docker()
     runner.start()

@@ -268,3 +268,38 @@ def test_one_operator_retries_an_interrupted_switch(project, team, monkeypatch):
 
     assert has_reached("succeeded")
     assert project.get_version() == "v1"
+
+
+def test_bad_variable_is_restored_and_the_next_deployment_works(project, team):
+    app = build_service("shop:${TAG}", env_file=".env", environment={"APP_VERSION": "${TAG}"})
+    project.write_services(web=app, worker=app)
+    env_path = project.directory / ".env"
+    good_text = 'TAG=v1.0\nALLOWED_HOSTS="shop.example"  # the public name\n'
+    env_path.write_text(good_text)
+    env_path.chmod(0o640)
+    project.import_and_start("v1.0", "shop:v1.0")
+    poll()
+    good = team.register("v1.0")
+    env_path.write_text(good_text.replace('"shop.example"', "typo.example"))
+    project.up()
+    bad = poll().live
+    assert (bad.version, str(bad.pk) == good["id"]) == ("v1.0", False)
+
+    incident = team.post("/incidents", {**PRODUCTION, "title": "Every request returns 400", "severity": "P1"})
+    proposal = {"playbook": "only-hosting", "target": good["id"], "reason": "It served well"}
+    run = team.post(f"/incidents/{incident['id']}/rollbacks", proposal)
+    (risk,) = run["risks"]
+    assert "ALLOWED_HOSTS" in risk
+    assert "shop.example" not in str(run)
+    vote = {"decision": "approve", "plan_hash": run["plan_hash"], "confirm": "shop", "accepts": [risk]}
+    team.post(f"/rollbacks/{run['id']}/approvals", vote, team.approver)
+    loop.advance(run["id"])
+
+    assert Rollback.objects.get().state == "succeeded"
+    assert str(poll().live.pk) == good["id"]
+    assert (env_path.read_text(), env_path.stat().st_mode & 0o777) == (good_text, 0o640)
+    assert "ALLOWED_HOSTS=shop.example" in project.docker("compose", "exec", "worker", "/busybox", "env")
+
+    env_path.write_text(good_text.replace("v1.0", "v1.1"))
+    project.import_and_start("v1.1", "shop:v1.1")
+    assert (project.list_versions(), poll().live.version) == ({"v1.1"}, "v1.1")

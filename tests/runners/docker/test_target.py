@@ -49,7 +49,7 @@ class TargetClient:
 
     def fetch_status(self):
         status = self.execute("status").data
-        self.references = {release["version"]: release["reference"] for release in status["releases"]}
+        self.references = {name: release["reference"] for release in status["releases"] for name in release["aliases"]}
         return status
 
     def run_preflight(self, version):
