@@ -99,9 +99,13 @@ class ConfigurationReader:
     def _read_templates(self) -> None:
         override_text = Hold.read(self.project).team_text
         self.templates = self.project.preview_config(override_text, {}, "--no-interpolate").services
-        for template in self.templates.values():
-            if tag := TAG_TEMPLATE_PATTERN.search(template.get("image") or ""):
-                self.tag_variables.update(REFERENCE_PATTERN.findall(tag[0]))
+        env_files = [parse_assignments(read_file(path) or "") for path in self.project.list_env_files()]
+        pending = [template.get("image") or "" for template in self.templates.values()]
+        while pending:  # a variable can refer to another, as in IMAGE=app:${TAG}
+            tag = TAG_TEMPLATE_PATTERN.search(pending.pop())
+            for name in set(REFERENCE_PATTERN.findall(tag[0] if tag else "")) - self.tag_variables:
+                self.tag_variables.add(name)
+                pending += [assignments.get(name, "") for assignments in env_files]
         if self.tag_variables and any(self._configured.values()):
             retagged = self.project.preview_config(override_text, dict.fromkeys(self.tag_variables, "other-tag"))
             differences = list_differences(self._configured, list_configured_values(retagged))
@@ -115,7 +119,7 @@ class ConfigurationReader:
     def read_files(self) -> dict[str, str]:
         """Return the text of each existing env file that the application's configuration comes from, by path."""
         paths = [entry["path"] for service in self.state.containers for entry in self.list_env_files(service)]
-        texts = {path: read_file(Path(path)) for path in (str(self.project.env_path), *paths)}
+        texts = {path: read_file(Path(path)) for path in (*map(str, self.project.list_env_files()), *paths)}
         return {path: text for path, text in texts.items() if text is not None}
 
     def get_configured(self, config: ProjectConfig) -> ServiceValues:

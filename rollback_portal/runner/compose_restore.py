@@ -163,7 +163,10 @@ class ConfigurationRestore:
             override_text = f"services: {{{', '.join(overrides)}}}\n"
             override = stack.enter_context(create_private_file(context.state_directory, override_text))
             compose_files = tuple(map(str, (*self.project.list_files().loaded, override)))
-            env_file = copies.get(str(self.project.env_path), settings.env_file)
+            env_paths = [str(path) for path in self.project.list_env_files() if path.exists()]
+            if not settings.env_file and "COMPOSE_ENV_FILES" not in settings.variables:
+                env_paths.reverse()  # of the default files, the working directory's takes precedence
+            env_file = ",".join(copies.get(path, path) for path in env_paths)
             return Project(replace(settings, files=compose_files, env_file=env_file), context).read_config()
 
     def _check(self, config: ProjectConfig) -> None:

@@ -58,6 +58,9 @@ class FakeProject:
     def list_files(self):
         return ComposeFiles([], self.env_path.with_name("compose.override.yaml"))
 
+    def list_env_files(self):
+        return [self.env_path]
+
     def preview_config(self, override_text, variables, *options):
         tag = "${TAG}" if options else variables.get("TAG", self.tag)
         service = {"image": f"shop:{tag}", "environment": {"APP_VERSION": tag, "KEY": self.key}}
