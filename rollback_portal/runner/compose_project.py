@@ -264,7 +264,7 @@ class Project:
         if self.settings.name:
             argv.append(f"--project-name={self.settings.name}")
         if self.settings.env_file:
-            argv.append(f"--env-file={self.settings.env_file}")
+            argv += [f"--env-file={name}" for name in self.settings.env_file.split(",")]
         return argv + [f"--file={name}" for name in files]
 
     def _get_variable(self, name: str) -> str:
