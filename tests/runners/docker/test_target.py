@@ -100,6 +100,29 @@ def test_tag_variable_is_set_back_and_the_database_is_left_alone(project):
     assert client.fetch_status()["current"] == client.references["3.0"]
 
 
+def test_variable_gets_a_digest_that_survives_a_pull_and_the_next_deployment_overwrites(project, registry):
+    project.write_services(web=build_service(f"{registry.repository}:${{TAG}}"))
+    client = TargetClient(project)
+
+    def deploy(version):
+        for tag in {version, "v3.7"}:
+            registry.push(tag, version)
+        (project.directory / ".env").write_text(f"TAG={version}\n")
+        project.docker("compose", "pull")
+        project.up()
+        return client.fetch_status()
+
+    deploy("v3.7")
+    deploy("v3.7.2")
+    assert client.switch_to("v3.7")["hold"] is None
+    assert (project.directory / ".env").read_text().startswith("TAG=v3.7@sha256:")
+    project.docker("compose", "pull")
+    project.up()
+    assert (project.get_version(), client.fetch_status()["current"]) == ("v3.7", client.references["v3.7"])
+
+    assert deploy("v3.7.3")["current"] == client.references["v3.7.3"]
+
+
 def test_moving_tag_is_pulled_by_digest_and_held_until_the_roll_forward(project, registry):
     project.write_services(web=build_service(registry.repository))
     project.write_services("compose.override.yaml", web={"environment": {"PRICE": "5$$"}})
