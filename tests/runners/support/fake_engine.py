@@ -151,6 +151,7 @@ class FakeEngine:
         key = key.replace(str(self.directory), PROJECT_PLACEHOLDER)
         if key not in CONFIG_CACHE:
             command = [find_compose(), *arguments]
+            environment = environment | {"GOGC": "off", "GOMAXPROCS": "1"}  # Compose starts faster
             result = subprocess.run(command, cwd=self.directory, env=environment, capture_output=True, text=True)
             stdout = result.stdout.replace(str(self.directory), PROJECT_PLACEHOLDER)
             CONFIG_CACHE[key] = (result.returncode, stdout, result.stderr)
