@@ -15,6 +15,7 @@ class LivePeriod(OrganisationRow):
     deployment = TenantForeignKey("deployments.Deployment", related_name="live_periods", on_delete=models.CASCADE)
     started_at = models.DateTimeField()
     ended_at = models.DateTimeField(null=True)
+    verification_minutes = models.PositiveSmallIntegerField(null=True)  # set if the environment's has changed since
 
     class Meta:
         constraints = [

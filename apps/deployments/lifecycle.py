@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import Literal
 
 from django.db import IntegrityError, transaction
-from django.db.models import Model
+from django.db.models import Model, Q
+from django.db.models.functions import Now
 
 from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
@@ -242,9 +244,17 @@ def _set_verification_settings(
             environment.serving = version_endpoint
             changes.append("version endpoint")
     if minutes is not None and minutes != environment.verification_minutes:
+        _keep_window_of_past_periods(environment)
         environment.verification_minutes = validation.clean_verification_minutes(minutes)
         changes.append(f"verification window {minutes} min")
     return changes
+
+
+def _keep_window_of_past_periods(environment: Environment) -> None:
+    """Store the current verification window on the live periods that have ended or have already outlasted it."""
+    minutes = environment.verification_minutes
+    is_past = Q(ended_at__isnull=False) | Q(started_at__lte=Now() - timedelta(minutes=minutes))
+    environment.live_periods.filter(is_past, verification_minutes=None).update(verification_minutes=minutes)
 
 
 def _change_kind(environment: Environment, kind: str, open_requests: list[ApprovalRequest], by: Actor) -> list[str]:

@@ -7,6 +7,7 @@ from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
+from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Deployment, Environment
 from apps.detection import verdicts
 from apps.detection.detections import record_detection
@@ -150,6 +151,21 @@ def test_incident_counts_by_the_time_of_its_impact(production, started, resolved
     deploy(production, "v2", 1)
     declare(production, started, resolved)
     assert get_status(deployment) == status
+
+
+def test_changing_the_window_keeps_the_status_of_earlier_releases(production):
+    served_whole_window = deploy(production, "v1", 10)
+    served_briefly = deploy(production, "v2", 9.4)
+    live = deploy(production, "v3", 9.3)
+    for minutes in (60, 1):
+        change_environment(production, by=SYSTEM, verification_minutes=minutes)
+        assert [get_status(served_whole_window), get_status(served_briefly)] == ["unverified", "no_evidence"]
+    assert live.live_periods.get().verification_minutes == 30
+
+    deploy(production, "v4", 1)
+    served_new_window = deploy(production, "v5", 0.5)
+    deploy(production, "v6", 0.4)
+    assert get_status(served_new_window) == "unverified"
 
 
 def test_incident_counts_in_each_environment_that_it_affects(production, ivo):

@@ -325,9 +325,9 @@ def _select_latest_event_time(kind: EventKind) -> Subquery:
 def _filter_clean_periods() -> QuerySet[LivePeriod]:
     """Return a subquery of the periods in which the outer deployment was live for a whole window without an incident.
 
-    A window lasts the environment's `verification_minutes`.
+    A window lasts the `verification_minutes` that the environment had at the time.
     """
-    minutes = F("environment__verification_minutes")
+    minutes = Coalesce("verification_minutes", "environment__verification_minutes")
     window = models.ExpressionWrapper(minutes * timedelta(minutes=1), models.DurationField())
     periods = LivePeriod.objects.filter(deployment=OuterRef("pk")).annotate(
         first_window_end=F("started_at") + window, last_window_start=Coalesce("ended_at", Now()) - window
