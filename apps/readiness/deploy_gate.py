@@ -56,7 +56,7 @@ def evaluate_gate(
     commit = commit.strip()
     # Find the past deployments that `version` may refer to, and from those, which release it is.
     resolution = identity.resolve_for(environment, parse_name(version, commit))
-    identification = identify(resolution, service, visibility)
+    identification = identify(resolution, environment, visibility)
     if environment.archived_at:
         return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
 

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
+
+from django.db.models import Q
 
 from apps.accounts.scopes import Scope
 from apps.accounts.visibility import Visibility
-from apps.deployments.models import Deployment, Release, Service
+from apps.deployments.models import Deployment, Environment, Release
 from apps.releases.identity import resolving
+from apps.releases.identity.names import ReleaseName
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import Resolution
+from apps.releases.verdicts import list_verdicts
 
 
 class IdentificationState(StrEnum):
@@ -23,15 +28,15 @@ class IdentificationState(StrEnum):
 
 @dataclass(frozen=True)
 class Identification:
-    """`release` is set if the name was identified, and `warning` if it was not."""
+    """`release` is set if the name was identified, and `warning` if the gate cannot tell whether it is blocked."""
 
     state: IdentificationState
     release: Release | None = None
     warning: str = ""
 
 
-def identify(resolution: Resolution, service: Service, visibility: Visibility) -> Identification:
-    """Return the one release that a name passed to the deploy gate refers to, or a warning that explains why not.
+def identify(resolution: Resolution, environment: Environment, visibility: Visibility) -> Identification:
+    """Return the one release that a name passed to the deploy gate refers to, or why it has none.
 
     `resolution` has the name (a version, commit or image digest) and its matching deployments. Only visible ones count.
     """
@@ -53,13 +58,36 @@ def identify(resolution: Resolution, service: Service, visibility: Visibility) -
             "that was rolled back. Pass the commit or the image digest.",
         )
 
-    sees_everything = visibility.unrestricted or service.pk in visibility.services
-    scope = "" if sees_everything else " in the environments that you can see"
-    advice = "" if name.commit_hash else " If it was deployed under another name, also pass its commit."
+    if not _may_be_blocked_release(name, environment):
+        return Identification(IdentificationState.UNKNOWN)
     return Identification(
         IdentificationState.UNKNOWN,
-        warning=f"{name} is not a known release of {service.name}{scope}, so it has no history to check.{advice}",
+        warning=f"{name} is not a known release, and may be another name for one that was rolled back or marked as "
+        "known bad. Pass the version, the commit and the image digest where you have them.",
     )
+
+
+def _may_be_blocked_release(name: ReleaseName, environment: Environment) -> bool:
+    """Return True if a release that is blocked in the environment has no kind of identifier in common with `name`."""
+    kinds = _get_identifier_kinds(name)
+    deployments = Deployment.objects.filter(service=environment.service_id)
+    incomparable_ids = []
+    for marked in deployments.filter(Q(good=False) | ~Q(rolled_back_by="")).select_related("release"):
+        identity = ReleaseIdentity.load(marked)
+        if kinds.isdisjoint(_get_identifier_kinds(replace(identity.name, digest=identity.digest))):
+            incomparable_ids.append(marked.pk)
+    verdicts = list_verdicts(deployments.filter(pk__in=incomparable_ids))
+    return any(verdict.applies_to(environment.pk) for verdict in verdicts)
+
+
+def _get_identifier_kinds(name: ReleaseName) -> set[str]:
+    identifiers = {
+        "commit": name.commit_hash,
+        "digest": name.digest,
+        "version": name.number,
+        "build": name.has_fixed_label and not name.number and not name.own_commit,  # such as "build-45"
+    }
+    return {kind for kind, identifier in identifiers.items() if identifier}
 
 
 def is_visible(deployment: Deployment, visibility: Visibility) -> bool:

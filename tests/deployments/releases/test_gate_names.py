@@ -79,7 +79,30 @@ def test_answer_says_whether_the_release_was_identified(eu, ada, version, query,
     is_identified = state == "identified"
     assert (answer["pass"], answer["identification"], answer["identified"]) == (True, state, is_identified)
     assert (answer["release"] is not None) is is_identified
-    assert len(answer["warnings"]) == (0 if is_identified else 1)
+    assert len(answer["warnings"]) == (0 if state in ("identified", "unknown") else 1)
+
+
+@pytest.mark.parametrize(
+    ("blocked_version", "blocked_commit", "version", "commit", "warns"),
+    [
+        ("v1.1.0", "", "v1.2.0", "", False),
+        ("build-44", "", "build-45", "", False),
+        ("main", COMMIT, "main", "f" * 40, False),
+        (COMMIT[:7], "", "f" * 40, "", False),
+        ("v1.1.0", "", "f" * 40, "", True),
+        ("main", COMMIT, "v1.2.0", "", True),
+        ("v1.1.0", COMMIT, f"app@{SECOND}", "", True),
+    ],
+)
+def test_new_name_warns_only_if_it_cannot_be_compared_with_a_blocked_release(
+    eu, ada, ivo, blocked_version, blocked_commit, version, commit, warns
+):
+    deployment = DeploymentFactory(environment=eu, version=blocked_version, commit=blocked_commit, hours_ago=5)
+    DeploymentFactory(environment=eu, version="v1.1.5", good=True, hours_ago=1)
+    assert ask(ada, eu, version, commit=commit)["warnings"] == []
+    mark_unfit(deployment, by=ivo, reason="Crashes")
+    answer = ask(ada, eu, version, commit=commit)
+    assert (answer["pass"], answer["identification"], bool(answer["warnings"])) == (True, "unknown", warns)
 
 
 def test_release_of_a_hidden_environment_is_not_disclosed(eu, us):
