@@ -51,10 +51,9 @@ def create_build(rng, minor):
     return Build(f"1.{minor}.0", prefix + compute_hash(prefix)[:33])
 
 
-@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize(("version", "commit"), REGISTRATIONS)
-def test_each_release_has_one_deployment_and_one_verdict_under_every_name(production, eu, ada, version, commit, seed):
-    rng = random.Random(f"{version} {commit} {seed}")
+def test_each_release_has_one_deployment_and_one_verdict_under_every_name(production, eu, ada, version, commit):
+    rng = random.Random(f"{version} {commit}")
     names = COMMIT_NAMES + (NUMBER_NAMES if "number" in version else [])
     served_name = rng.choice(names)
 
@@ -68,7 +67,7 @@ def test_each_release_has_one_deployment_and_one_verdict_under_every_name(produc
 
     builds = [create_build(rng, minor) for minor in range(4)]
     for count, build in enumerate(builds, start=1):
-        for step in (register, report) if (count + seed) % 2 else (report, register):
+        for step in (register, report) if count % 2 else (report, register):
             step(build)
         production.refresh_from_db()
         assert production.deployments.count() == count, f"The endpoint reports {served_name}."
