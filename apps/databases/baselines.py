@@ -6,6 +6,7 @@ conclusive immediately. Any later one has to be confirmed, by evidence that it d
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -34,6 +35,7 @@ class SchemaReading:
     database_key: str
     snapshot_id: UUID
     started_at: datetime
+    gate_deployment_ids: Collection[UUID] = ()  # see `SchemaSource`
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,7 @@ class LiveState:
     has_newer_release: bool
     has_incident: bool
     is_marked_bad: bool
+    is_next_release_expected: bool  # the deploy gate has passed, so any new migration is the next release's
 
     @property
     def is_undisturbed(self) -> bool:
@@ -55,6 +58,8 @@ class LiveState:
         """How far a schema snapshot taken now can be trusted as the live release's."""
         if self.has_newer_release:
             return BaselineStatus.SUPERSEDED
+        if self.is_next_release_expected:
+            return BaselineStatus.UNHEALTHY
         if self.age <= MAX_GO_LIVE_DELAY:
             return BaselineStatus.CONCLUSIVE
         if self.is_undisturbed:  # it appears healthy, but the next release's migrations may already have run
@@ -75,7 +80,7 @@ def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate
 
     Call this in a transaction.
     """
-    state = _get_live_state(period, reading.started_at)
+    state = _get_live_state(period, reading)
     baseline, is_new = SchemaBaseline.objects.select_for_update().get_or_create(
         organisation_id=period.organisation_id,
         environment_id=period.environment_id,
@@ -105,7 +110,7 @@ def list_snapshot_ids(baseline: SchemaBaseline) -> list[UUID]:
     return [baseline.snapshot_id, baseline.candidate_id] if baseline.candidate_id else [baseline.snapshot_id]
 
 
-def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
+def _get_live_state(period: LivePeriod, reading: SchemaReading) -> LiveState:
     """Return how long the period's code has been live, and whether it is superseded or appears to be failing."""
     environment = period.environment
     live = period.deployment
@@ -125,10 +130,11 @@ def _get_live_state(period: LivePeriod, now: datetime) -> LiveState:
     # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
     has_failed = live.has_failed_verification and not live.good
     return LiveState(
-        age=now - first_live_at,
+        age=reading.started_at - first_live_at,
         has_newer_release=newer_deployments.exists(),
         has_incident=Incident.objects.active().affecting(environment).exists(),
         is_marked_bad=live.good is False or has_failed,
+        is_next_release_expected=live.pk in reading.gate_deployment_ids,
     )
 
 
@@ -148,7 +154,7 @@ def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
 
 def _retake(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
     """Replace an unreliable snapshot once the release is the newest and healthy. Return whether it was replaced."""
-    if not state.is_undisturbed:
+    if not state.is_undisturbed or state.is_next_release_expected:
         return False
     baseline.status = state.baseline_status
     baseline.snapshot_id = reading.snapshot_id
@@ -198,7 +204,7 @@ def _update_candidate(baseline: SchemaBaseline, reading: SchemaReading, state: L
         return False
     previous_snapshot_id = baseline.candidate_id or baseline.snapshot_id
     has_schema_changed = reading.snapshot_id != previous_snapshot_id
-    if state.age <= POST_DEPLOY_WINDOW and has_schema_changed:
+    if state.age <= POST_DEPLOY_WINDOW and has_schema_changed and not state.is_next_release_expected:
         baseline.candidate_id = reading.snapshot_id
         baseline.candidate_taken_at = reading.started_at
         return True

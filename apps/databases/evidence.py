@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 from operator import attrgetter
 from uuid import UUID
 
@@ -30,6 +31,9 @@ from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 class Gap(StrEnum):
     """Why the snapshots cannot prove that a target is compatible."""
 
+    UNREACHABLE = "unreachable"
+    READ_FAILED = "read_failed"
+    DEPLOYING = "deploying"
     NOT_READ = "not_read"
     NO_BASELINE = "no_baseline"
     LATE_BASELINE = "late_baseline"
@@ -39,6 +43,9 @@ class Gap(StrEnum):
     def describe(self, version: str) -> str:
         """Return the reason as a sentence."""
         return {
+            Gap.UNREACHABLE: "The database is unreachable or refuses connections.",
+            Gap.READ_FAILED: "The latest read of the database schema failed, so it may have changed.",
+            Gap.DEPLOYING: "The database schema has not been read since the deploy gate passed a release.",
             Gap.NOT_READ: "The database schema has not been read yet.",
             Gap.NO_BASELINE: f"There is no snapshot of the schema that {version} was released with.",
             Gap.LATE_BASELINE: f"The schema snapshot of {version} was taken late and may include newer migrations.",
@@ -69,6 +76,17 @@ class Database:
     def error(self) -> str:
         """Why the latest read failed, or ""."""
         return self.source.error if self.source else ""
+
+    @property
+    def gap(self) -> Gap | None:
+        """Why the stored schema may not be the present one, whatever the target."""
+        if self.source is None:
+            return Gap.NOT_READ
+        if self.source.error:
+            return Gap.UNREACHABLE if self.source.is_unreachable else Gap.READ_FAILED
+        if self.read_at is None:
+            return Gap.NOT_READ
+        return Gap.DEPLOYING if self.source.was_read_before_gate else None
 
 
 @dataclass(frozen=True)
@@ -112,6 +130,12 @@ class CatalogueEvidence:
         """A database whose latest read failed."""
         return next((database for database in self.databases if database.error), None)
 
+    def describe_gap(self, version: str) -> str:
+        """Return why there may be other changes, or "" if there are none."""
+        if self.gap is Gap.UNREADABLE:
+            return next(assessed.change.message for assessed in self.changes if assessed.is_unknown)
+        return self.gap.describe(version) if self.gap else ""
+
 
 @dataclass(frozen=True)
 class DatabaseChanges:
@@ -150,7 +174,8 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
         results = [database_results[target.pk] for database_results in results_by_database]
         changes = _assess_changes(results, _filter_applicable(exemptions, target))
         # A gap is a reason why the list of changes may be incomplete. Only the first is reported.
-        gaps = [result.gap for result in results if result.gap]
+        gaps = [database.gap for database in databases if database.gap]
+        gaps += [result.gap for result in results if result.gap]
         if any(assessed.is_unknown for assessed in changes):
             gaps.append(Gap.UNREADABLE)
         first_gap = gaps[0] if gaps else None
@@ -192,8 +217,9 @@ def _compare_targets(
     changes_by_snapshot = _load_changes_by_snapshot(database, baselines_by_target.values())
 
     is_read_up_to_date = _is_read_up_to_date(database.read_at, baselines, replaced)
+    compare = partial(_compare_baseline, is_read_up_to_date=is_read_up_to_date)
     return {
-        target_id: _compare_baseline(baseline, database, changes_by_snapshot, is_read_up_to_date=is_read_up_to_date)
+        target_id: compare(baseline, database, changes_by_snapshot, is_live=target_id == replaced.pk)
         for target_id, baseline in baselines_by_target.items()
     }
 
@@ -223,17 +249,22 @@ def _compare_baseline(
     changes_by_snapshot: dict[UUID, list[SchemaChange]],
     *,
     is_read_up_to_date: bool,
+    is_live: bool,
 ) -> DatabaseChanges:
     """Return the changes since a release's recorded schema (`baseline`), and why they may be incomplete (`gap`)."""
     if baseline is None:
         return DatabaseChanges(gap=Gap.NO_BASELINE)
     if baseline.snapshot_id == database.snapshot_id:  # the schema is exactly as it was recorded
         snapshot_ids = [baseline.snapshot_id]
+    elif baseline.candidate_id and is_live:  # it has probably run its own migrations after going live
+        snapshot_ids = [baseline.candidate_id]
     else:
         # A baseline has two snapshots if the schema changed just after the release went live. It is unknown which
         # one the release expects, so report the changes since both.
         snapshot_ids = list_snapshot_ids(baseline)
     changes = [change for snapshot_id in snapshot_ids for change in changes_by_snapshot.get(snapshot_id, ())]
+    if is_live:  # a migration history matters only when the code starts
+        changes = [change for change in changes if not change.key.startswith(HISTORY_KEY_PREFIX)]
     has_all_comparisons = all(snapshot_id in changes_by_snapshot for snapshot_id in snapshot_ids)
     if not is_read_up_to_date or not has_all_comparisons:
         return DatabaseChanges(changes, Gap.OUTDATED)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
@@ -27,6 +29,9 @@ class SchemaSource(OrganisationRow):
 
     `database_key` identifies the database that `snapshot` was read from. The `queued_*` fields hold what the last read
     was queued for; a different live deployment or connection version queues another.
+
+    `gate_deployment_ids` are the deployments that were live when the deploy gate passed. While one of them is still
+    live, the next release's migrations may run at any time.
     """
 
     connection = TenantOneToOneField("providers.Connection", related_name="schema_source", on_delete=models.CASCADE)
@@ -35,10 +40,32 @@ class SchemaSource(OrganisationRow):
     read_at = models.DateTimeField(null=True)  # when the read began
     error = models.TextField(blank=True)  # of the latest attempt
     failure_count = models.PositiveIntegerField(default=0)
+    is_unreachable = models.BooleanField(default=False, db_default=False)  # the cause of `error`
+    unreachable_since = models.DateTimeField(null=True)  # the start of the latest outage
+    recovered_at = models.DateTimeField(null=True)  # its end
+    recent_changes = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
+    gate_passed_at = models.DateTimeField(null=True)
+    gate_pass_count = models.PositiveSmallIntegerField(default=0, db_default=0)  # since a release last went live
+    gate_deployment_ids = ArrayField(models.UUIDField(), default=list, db_default=[])
     queued_deployment_ids = ArrayField(models.UUIDField(), default=list)
     queued_connection_version = models.PositiveIntegerField()
     next_read_at = models.DateTimeField(db_index=True)
     claimed_until = models.DateTimeField(null=True)
+
+    @property
+    def has_open_outage(self) -> bool:
+        """Whether the database was unreachable, and no read has succeeded since."""
+        return self.unreachable_since is not None and self.recovered_at is None
+
+    @property
+    def deploying_since(self) -> datetime | None:
+        """When the deploy gate last passed, unless a release has gone live since. The deployment may have aborted."""
+        return None if set(self.gate_deployment_ids).isdisjoint(self.queued_deployment_ids) else self.gate_passed_at
+
+    @property
+    def was_read_before_gate(self) -> bool:
+        """Whether the stored schema is from before a deployment that may have migrated it."""
+        return bool(self.deploying_since and self.read_at and self.read_at < self.deploying_since)
 
 
 class BaselineStatus(models.TextChoices):
@@ -78,6 +105,7 @@ class SchemaComparison(OrganisationRow):
     earlier = TenantForeignKey(SchemaSnapshot, related_name="+", on_delete=models.CASCADE, db_index=False)
     present = TenantForeignKey(SchemaSnapshot, related_name="+", on_delete=models.CASCADE)
     changes = models.JSONField()
+    rules_version = models.PositiveSmallIntegerField(default=0, db_default=0)
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["earlier", "present"], name="one_comparison_per_snapshot_pair")]

@@ -5,7 +5,6 @@ Claim (a short transaction) → read and compare (no transaction) → store.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,7 +17,7 @@ from django.utils import timezone
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, process_queue, run_phases, start_thread
-from apps.databases import baselines, schedule, snapshots
+from apps.databases import baselines, observed_changes, schedule, snapshots
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key
@@ -30,12 +29,12 @@ from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.releases.targets.listeners import notify_target_listeners
 from apps.timeline.isolation.row_security import release_connection
-from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, SupportsCatalogue
+from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError, SupportsCatalogue
 from rollback_portal.sdk.contract import ErrorCategory, ProviderError
 from rollback_portal.sdk.outcomes import MAX_WAIT_SECONDS
 
 REFRESH_INTERVAL = timedelta(hours=6)
-RETRY_DELAYS_SECONDS = (15, 30, 60, 300, 900, 1800)  # the last one repeats
+RETRY_DELAYS_SECONDS = (5, 10, 15, *[30] * 9, *[60] * 10, 300, 900, 1800)  # the last one repeats
 MAX_CONCURRENT_READS = 8
 MAX_CONCURRENT_RETRIES = 4
 QUEUE_POLL_SECONDS = 2.0  # while reads are running
@@ -91,15 +90,15 @@ class ReadPool:
 @periodic_task(
     "read database schemas",
     interval_seconds=3,
-    due=[schedule.get_changed_bindings, schedule.get_due_sources],
+    due=[schedule.get_changed_bindings, schedule.get_due_sources, schedule.get_sources_with_new_errors],
     max_skip_seconds=None,
 )
 def read_due() -> int:
     """Read the schemas of the databases that are due, in threads, and return how many reads were attempted."""
     pool = ReadPool()
     while True:
-        # Queue reads for new releases and changed connections. `run_phases` logs an error instead of raising it.
-        run_phases(schedule.queue_changed)
+        # Queue reads for new releases, edits and errors. `run_phases` logs an error instead of raising it.
+        run_phases(schedule.queue_changed, schedule.queue_after_errors)
         has_started = pool.start_next()
         if has_started:
             continue
@@ -134,10 +133,9 @@ def _read(source: SchemaSource) -> None:
     try:
         _read_and_store(source, environments)
     except (ProviderError, DecryptionError, EncryptionKeysError) as error:
-        is_rate_limited = isinstance(error, ProviderError) and error.category is ErrorCategory.RATE_LIMIT
-        _store_failure(source, environments, str(error), is_rate_limited=is_rate_limited)
+        _store_failure(source, environments, error)
     except Exception:  # a bug must not leave the last schema looking current
-        _store_failure(source, environments, "An internal error occurred. See the worker's log.")
+        _store_failure(source, environments, ProviderError("An internal error occurred. See the worker's log."))
         raise
 
 
@@ -148,7 +146,7 @@ def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -
     started_at = timezone.now()
     catalogue = _read_catalogue(source.connection)
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
-    reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at)
+    reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at, source.gate_deployment_ids)
 
     # Attribute the schema only to releases that were live both before and after the read.
     still_open_periods = open_periods.filter(pk__in=ids_before_read)
@@ -158,11 +156,19 @@ def _read_and_store(source: SchemaSource, environments: QuerySet[Environment]) -
             updates[period.environment_id] = baselines.record_reading(period, reading)
 
     earlier_ids = baselines.list_compared_snapshot_ids(environments, reading.database_key)
-    snapshots.store_comparisons(earlier_ids, snapshot_id, catalogue)
-    _store_success(source, environments, reading, updates)
+    snapshots.store_comparisons(source.organisation_id, earlier_ids, snapshot_id, catalogue)
 
     # `source` still holds the values from before this read.
-    has_schema_changed = source.database_key == reading.database_key and source.snapshot_id != snapshot_id
+    is_same_database = source.database_key == reading.database_key
+    has_schema_changed = is_same_database and source.snapshot_id != snapshot_id
+    if not is_same_database:
+        source.recent_changes = []
+    elif has_schema_changed and source.snapshot_id and source.read_at:
+        changes = snapshots.list_changes(source.snapshot_id, catalogue)
+        source.recent_changes = observed_changes.append_change(
+            source.recent_changes, changes, source.read_at, started_at
+        )
+    _store_success(source, environments, reading, updates)
     if has_schema_changed:  # other connections to this database now have an outdated schema
         schedule.request_reads_of_same_database(source, snapshot_id)
     snapshots.delete_unused(source.organisation_id)
@@ -187,43 +193,46 @@ def _store_success(
 
     `updates` is keyed by environment ID. The caller must already have stored the schema comparisons for the listeners.
     """
+    delays = [REFRESH_INTERVAL, schedule.get_gate_read_delay(source)]
+    delays += [update.next_read_delay for update in updates.values()]
     is_stored = schedule.release(
         source,
-        delay=_get_next_read_delay(list(updates.values())),
+        delay=min(delay for delay in delays if delay),
         database_key=reading.database_key,
         snapshot_id=reading.snapshot_id,
         read_at=reading.started_at,
         error="",
         failure_count=0,
+        is_unreachable=False,
+        recovered_at=reading.started_at if source.has_open_outage else source.recovered_at,
+        recent_changes=source.recent_changes,
     )
     if not is_stored:  # another worker has taken over the lease
         return
     # `source` still holds the values from before this read. A new schema or a recovery affects every environment.
     is_same_schema = source.snapshot_id == reading.snapshot_id and source.database_key == reading.database_key
     has_recovered = source.failure_count > 0
-    if is_same_schema and not has_recovered:
+    if is_same_schema and not has_recovered and not source.was_read_before_gate:
         notify_target_listeners([pk for pk, update in updates.items() if update.has_changed])
     else:
         notify_target_listeners([environment.pk for environment in environments])
 
 
 @transaction.atomic
-def _store_failure(
-    source: SchemaSource, environments: QuerySet[Environment], message: str, *, is_rate_limited: bool = False
-) -> None:
-    """Store the error and schedule a retry with backoff. Notify listeners only of the first consecutive failure."""
+def _store_failure(source: SchemaSource, environments: QuerySet[Environment], error: Exception) -> None:
+    """Store the error and schedule a retry with backoff. Notify listeners if the database's state has changed."""
     delay_index = min(source.failure_count, len(RETRY_DELAYS_SECONDS) - 1)
     delay_seconds: float = RETRY_DELAYS_SECONDS[delay_index]
-    if is_rate_limited:
+    if isinstance(error, ProviderError) and error.category is ErrorCategory.RATE_LIMIT:
         delay_seconds = max(delay_seconds, MAX_WAIT_SECONDS)
+    # A connection that has never worked is more likely to be misconfigured than its database is to be down.
+    has_worked = source.database_key == get_database_key(source.connection)
+    is_unreachable = has_worked and isinstance(error, DatabaseUnreachableError)
+    fields = {"error": str(error), "failure_count": source.failure_count + 1, "is_unreachable": is_unreachable}
+    if is_unreachable and not source.has_open_outage:
+        fields |= {"unreachable_since": timezone.now(), "recovered_at": None}
     # Releasing our lease on the source stores the fields, unless another worker has taken the lease over.
-    is_stored = schedule.release(
-        source, delay=timedelta(seconds=delay_seconds), error=message, failure_count=source.failure_count + 1
-    )
-    is_first_failure = source.failure_count == 0  # `source` still holds the count from before this read
-    if is_stored and is_first_failure:
+    is_stored = schedule.release(source, delay=timedelta(seconds=delay_seconds), **fields)
+    # `source` still holds the values from before this read.
+    if is_stored and (source.failure_count == 0 or source.is_unreachable != is_unreachable):
         notify_target_listeners([environment.pk for environment in environments])
-
-
-def _get_next_read_delay(updates: Sequence[BaselineUpdate]) -> timedelta:
-    return min([REFRESH_INTERVAL, *(update.next_read_delay for update in updates if update.next_read_delay)])

@@ -9,6 +9,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
+from django.utils import timezone
 
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
@@ -16,6 +17,7 @@ from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment, EnvironmentConnection
+from apps.health.models import VerificationSample
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.providers.models import Connection
@@ -23,6 +25,14 @@ from apps.timeline.models import Event
 
 LEASE_DURATION = timedelta(minutes=5)
 MAX_READS_PER_RUNNER = 2  # a runner has eight slots for reads, which a rollback needs too
+GATE_WATCH_PERIOD = timedelta(minutes=30)
+GATE_BACKOFF_RATIO = 0.1  # of the time since the gate passed
+MIN_GATE_READ_INTERVAL = timedelta(seconds=5)
+MIN_GATE_PASS_INTERVAL = timedelta(seconds=30)  # closer calls count as one
+# A read-only token can call the gate. These limits let a database sleep even if something polls it.
+MAX_GATE_PASSES = 6
+GATE_PASS_RESET_DELAY = timedelta(hours=12)
+MIN_ERROR_READ_INTERVAL = timedelta(seconds=15)
 # Migrations usually run before their release is live, and remain if it never gets there.
 DEPLOYMENT_EVENT_KINDS = frozenset(
     {deployment_events.DEPLOYMENT_REGISTERED.name, deployment_events.ROLLOUT_STALLED.name}
@@ -43,6 +53,36 @@ def request_read(environment: Environment) -> None:
     bindings = get_active_bindings().filter(environment=environment)
     for connection in Connection.objects.filter(pk__in=bindings.values("connection")):
         _queue(connection)
+
+
+@transaction.atomic
+def watch_for_migrations(environment: Environment) -> None:
+    """Start frequent reads of the environment's databases, because the deploy gate has passed a release."""
+    connection_ids = get_active_bindings().filter(environment=environment).values("connection")
+    sources = SchemaSource.objects.filter(connection__in=connection_ids).select_for_update(no_key=True)
+    now = timezone.now()
+    for source in sources.order_by("pk"):
+        is_watched = environment.live_id in source.gate_deployment_ids
+        if source.deploying_since is None or now - source.deploying_since > GATE_PASS_RESET_DELAY:
+            source.gate_pass_count = 0
+        elif is_watched and now - source.deploying_since < MIN_GATE_PASS_INTERVAL:
+            continue
+        if source.gate_pass_count >= MAX_GATE_PASSES:
+            continue
+        still_live_ids = set(source.gate_deployment_ids) & set(source.queued_deployment_ids)
+        source.gate_deployment_ids = list(still_live_ids | {environment.live_id})
+        source.gate_pass_count += 1
+        source.gate_passed_at = now
+        source.save(update_fields=["gate_deployment_ids", "gate_pass_count", "gate_passed_at"])
+        _queue(source.connection)
+
+
+def get_gate_read_delay(source: SchemaSource) -> timedelta | None:
+    """Return the time until the next read that looks for a deployment's migrations, or None if there is none."""
+    if source.deploying_since is None:
+        return None
+    elapsed = timezone.now() - source.deploying_since
+    return max(elapsed * GATE_BACKOFF_RATIO, MIN_GATE_READ_INTERVAL) if elapsed < GATE_WATCH_PERIOD else None
 
 
 def request_reads_of_same_database(source: SchemaSource, snapshot_id: UUID) -> None:
@@ -79,6 +119,24 @@ def get_changed_bindings() -> QuerySet[EnvironmentConnection]:
 def get_due_sources() -> QuerySet[SchemaSource]:
     """Return the sources that are due and that no worker is reading."""
     return SchemaSource.objects.filter(Q(claimed_until=None) | Q(claimed_until__lte=Now()), next_read_at__lte=Now())
+
+
+def get_sources_with_new_errors() -> QuerySet[SchemaSource]:
+    """Return the idle sources whose environment's verification has seen failed requests since the last read."""
+    failed_samples = VerificationSample.objects.filter(
+        observation__finished_at=None,
+        observation__live_period__environment__connections__connection=OuterRef("connection"),
+        is_baseline=False,
+        failures__gt=0,
+        measured_at__gt=OuterRef("read_at"),
+    )
+    idle = SchemaSource.objects.filter(claimed_until=None, failure_count=0, next_read_at__gt=Now())
+    return idle.filter(Exists(failed_samples), read_at__lt=Now() - MIN_ERROR_READ_INTERVAL)
+
+
+def queue_after_errors() -> None:
+    """Queue a read of each database that may be the cause of a verification's errors."""
+    get_sources_with_new_errors().update(next_read_at=Now())
 
 
 def get_busy_runner_ids() -> QuerySet[Any, Any]:

@@ -18,6 +18,7 @@ from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
 from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
 from rollback_portal.sdk.shared.catalogue.repairs import add_repairs
 
+RULES_VERSION = 1  # increase it when the comparison changes, so that the next read replaces the stored results
 GRACE_PERIOD = timedelta(hours=1)  # another worker may be about to refer to a snapshot that it has just stored
 UNREADABLE_SNAPSHOT = SchemaChange(
     "snapshot", "snapshot_unreadable", Severity.UNKNOWN, "The target's snapshot is in a format that cannot be read."
@@ -39,18 +40,37 @@ def store_snapshot(organisation_id: UUID, catalogue: CatalogueSnapshot) -> UUID:
     return snapshots.values_list("pk", flat=True).get()
 
 
-def store_comparisons(earlier_ids: Iterable[UUID], present_id: UUID, present: CatalogueSnapshot) -> None:
+def store_comparisons(
+    organisation_id: UUID, earlier_ids: Iterable[UUID], present_id: UUID, present: CatalogueSnapshot
+) -> None:
     """Compare each earlier snapshot with the present one, unless that comparison is already stored."""
-    compared_ids = SchemaComparison.objects.filter(present=present_id).values_list("earlier", flat=True)
+    stored = SchemaComparison.objects.filter(present=present_id, rules_version__gte=RULES_VERSION)
+    compared_ids = stored.values_list("earlier", flat=True)
     for earlier_id in set(earlier_ids) - set(compared_ids):
-        earlier = SchemaSnapshot.objects.get(pk=earlier_id)
+        changes = list_changes(earlier_id, present)
         comparison = SchemaComparison(
-            organisation_id=earlier.organisation_id,
+            organisation_id=organisation_id,
             earlier_id=earlier_id,
             present_id=present_id,
-            changes=[asdict(change) for change in _compare(earlier, present)],
+            rules_version=RULES_VERSION,
+            changes=[asdict(change) for change in changes if change.severity != Severity.COMPATIBLE],
         )
-        SchemaComparison.objects.bulk_create([comparison], ignore_conflicts=True)
+        SchemaComparison.objects.bulk_create(
+            [comparison],
+            update_conflicts=True,
+            unique_fields=["earlier", "present"],
+            update_fields=["changes", "rules_version"],
+        )
+
+
+def list_changes(earlier_id: UUID, present: CatalogueSnapshot) -> list[SchemaChange]:
+    """Return all changes from a stored snapshot to the present schema, worst first."""
+    content = SchemaSnapshot.objects.values_list("content", flat=True).get(pk=earlier_id)
+    try:
+        earlier = CatalogueSnapshot.from_json(zlib.decompress(content))
+    except InvalidSnapshotError:  # stored by another version
+        return [UNREADABLE_SNAPSHOT]
+    return add_repairs(compare_catalogues(earlier, present), earlier, present)
 
 
 def parse_change(record: Mapping[str, Any]) -> SchemaChange:
@@ -70,13 +90,3 @@ def delete_unused(organisation_id: UUID) -> None:
     SchemaComparison.objects.filter(present__in=outdated_snapshots).delete()
     # Keep a snapshot that is, or may become, the record of the schema that a past release ran on (its baseline).
     outdated_snapshots.filter(baselines=None, candidate_baselines=None).only("pk").delete()
-
-
-def _compare(earlier: SchemaSnapshot, present: CatalogueSnapshot) -> list[SchemaChange]:
-    """Return the changes from the earlier schema to the present one, except those that are known to be compatible."""
-    try:
-        catalogue = CatalogueSnapshot.from_json(zlib.decompress(earlier.content))
-    except InvalidSnapshotError:  # stored by another version
-        return [UNREADABLE_SNAPSHOT]
-    changes = [change for change in compare_catalogues(catalogue, present) if change.severity != Severity.COMPATIBLE]
-    return add_repairs(changes, catalogue, present)

@@ -12,6 +12,7 @@ from pydantic import Field
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
+from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
 from apps.deployments.lookup import resolve_environment, resolve_service
 from apps.readiness import deploy_gate
@@ -91,6 +92,8 @@ def ask_gate(request: Request, query: Query[GateQuery]) -> GateResponse:
     result = deploy_gate.evaluate_gate(
         service, environment, release_name, commit, release_visibility, get_internal_visibility(request.actor)
     )
+    if result.passes:
+        watch_for_migrations(environment)
 
     assert result.identification is not None
     release = result.identification.release

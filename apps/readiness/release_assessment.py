@@ -17,6 +17,7 @@ from apps.approvals.rules.slots import join_names
 from apps.deployments.image_models import ImageState
 from apps.deployments.models import Deployment, Environment
 from apps.readiness import current, gate_overrides
+from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.releases.gate import promotion
@@ -100,6 +101,7 @@ def _list_problems_for_live_target(readiness: current.Readiness, live: Deploymen
     """Return what would hinder rolling back to `live`, after the next release has replaced it."""
     # The stored target checks are about an older release, so they do not apply.
     problems = [problem for problem in readiness.problems if problem.name not in TARGET_CHECKS]
+    problems += [problem for problem in readiness.problems if problem.cause.startswith(LIVE_RELEASE_CAUSE_PREFIX)]
     had_no_target = any(_is_missing_target(problem) for problem in readiness.problems)
     if had_no_target:  # the playbook could not be tested, so report its state as unknown
         problems.append(NOT_PLANNED)

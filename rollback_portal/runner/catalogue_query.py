@@ -21,6 +21,7 @@ MAX_CATALOGUE_BYTES = 64 * 1024 * 1024
 STATEMENT_TIMEOUT_SECONDS = 30
 READ_TIMEOUT_SECONDS = STATEMENT_TIMEOUT_SECONDS + 10.0
 LOCK_TIMEOUT_SECONDS = 2
+CONNECTION_FAILED_EXIT_CODE = 2  # of psql
 HISTORY_KIND = "migration_history"
 
 PROVIDER_SCHEMAS = ("information_schema", "neon", "neon_migration", "_heroku", "heroku_ext")

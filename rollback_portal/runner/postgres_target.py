@@ -27,6 +27,10 @@ CATALOGUE_SCRIPT = (
 CHECK_SCRIPT = "SHOW server_version;\n"
 
 
+class ConnectionFailedError(JobRejectedError):
+    """psql could not connect to the database, or lost the connection."""
+
+
 @dataclass(frozen=True)
 class PostgresTarget:
     """A `[postgres.NAME]` table. The host, the role and its password are libpq variables such as `PGHOST`."""
@@ -38,8 +42,8 @@ class PostgresTarget:
     secrets: tuple[str, ...]
 
     def describe(self) -> dict[str, object]:
-        """Return only the title. The database's name and address stay on the runner."""
-        return {"title": self.title}
+        """Return the title and a feature flag. The database's name and address stay on the runner."""
+        return {"title": self.title, "reports_unreachable": True}
 
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `check` and `catalogue`, which are read-only and have no arguments."""
@@ -56,7 +60,10 @@ class PostgresTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data={"server_version": version})
 
     def _read_catalogue(self, context: JobContext) -> JobResult:
-        compressed = zlib.compress(self._run_script(CATALOGUE_SCRIPT, context))
+        try:
+            compressed = zlib.compress(self._run_script(CATALOGUE_SCRIPT, context))
+        except ConnectionFailedError as error:
+            return JobResult(JobStatus.FINISHED, str(error), exit_code=catalogue_query.CONNECTION_FAILED_EXIT_CODE)
         data = {"query_version": catalogue_query.QUERY_VERSION, "records": base64.b64encode(compressed).decode()}
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
@@ -73,7 +80,9 @@ class PostgresTarget:
             result = context.run(argv, directory, variables)
             if result.status is not JobStatus.FINISHED or result.exit_code != 0:
                 reason = result.message or " ".join(result.output.split())
-                raise JobRejectedError(f"Could not query “{self.title}”. {reason}")
+                has_no_connection = result.exit_code == catalogue_query.CONNECTION_FAILED_EXIT_CODE
+                error_class = ConnectionFailedError if has_no_connection else JobRejectedError
+                raise error_class(f"Could not query “{self.title}”. {reason}")
             if output_path.stat().st_size > catalogue_query.MAX_CATALOGUE_BYTES:
                 max_megabytes = catalogue_query.MAX_CATALOGUE_BYTES // 1024**2
                 raise JobRejectedError(f"The catalogue of “{self.title}” is larger than {max_megabytes} MB.")

@@ -59,13 +59,19 @@ def test_planning_does_not_connect_and_its_hash_ignores_the_time(scenario, relea
     first = propose(scenario)
     advance(1)
     reading.read_now(scenario.environment)
-    postgres.disconnect()
-    reading.read_now(scenario.environment)
     connection_count = postgres.relay.connections
     second = plan_again(scenario, first)
     assert postgres.relay.connections == connection_count
     assert second.canonical == bytes(first.plan.canonical)
-    (finding,) = [finding for finding in second.findings if finding.get("code") == "schema_read"]
+
+
+def test_failed_read_makes_the_plan_unknown(scenario, release_with, postgres):
+    release_with(ADD_COUPON)
+    postgres.disconnect()
+    reading.read_now(scenario.environment)
+    rollback = propose(scenario)
+    assert load_plan(rollback)["schema"]["fit"] == "unknown"
+    (finding,) = [finding for finding in rollback.plan.findings if finding.get("code") == "schema_read"]
     assert finding["level"] == "warning"
 
 

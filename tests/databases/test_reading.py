@@ -85,7 +85,7 @@ def test_failed_read_after_a_release_is_unknown_until_the_retry(shop, postgres):
     postgres.disconnect()
     shop.release("v2", migrations=[])
     verdict = shop.assess(target)
-    assert verdict.evidence.gap == Gap.OUTDATED
+    assert verdict.evidence.gap == Gap.UNREACHABLE
     assert verdict.evidence.failing_database
     assert not has_work()
     assert get_next_read_delay() <= timedelta(seconds=15)

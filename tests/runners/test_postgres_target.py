@@ -10,11 +10,12 @@ import pytest
 
 from apps.providers.connections.credentials import load_config
 from apps.providers.registry import get_provider
-from rollback_portal.runner.postgres_target import parse_target
+from rollback_portal.runner.postgres_target import PostgresTarget, parse_target
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
 from rollback_portal.runner.reporting import MAX_RESULT_BYTES
 from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
 from rollback_portal.sdk import ConnectionConfig, ProviderError
+from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.shared.catalogue import reader
 from tests.accounts.factories import OrganisationFactory
 from tests.providers import databases
@@ -96,8 +97,20 @@ def test_failed_login_is_reported_without_the_password(runner, access):
     assert finding.level == "error"
     assert "no_such_database" in finding.message
     assert databases.get_password() not in finding.message
-    with pytest.raises(ProviderError):
+    with pytest.raises(DatabaseUnreachableError) as raised:
         PROVIDER.read_catalogue(access)
+    assert databases.get_password() not in str(raised.value)
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_failed_query_is_not_an_outage_and_an_old_runner_is_named(runner, access, monkeypatch, is_old):
+    if is_old:
+        monkeypatch.setattr(PostgresTarget, "describe", lambda target: {"title": target.title})
+    runner.configure(build_table("shop", psql="/bin/false"))
+    with pytest.raises(ProviderError) as raised:
+        PROVIDER.read_catalogue(access)
+    assert not isinstance(raised.value, DatabaseUnreachableError)
+    assert ("too old" in str(raised.value)) is is_old
 
 
 def test_missing_psql_is_named(runner, access):

@@ -18,8 +18,9 @@ from tests.security.path_parameters import build_path
 from tests.security.routes import Route
 from tests.security.table import AccessRule
 
-# Tables that read-only requests may write to: sessions, token last-used times and rate limit counters.
-TABLES_WRITTEN_ON_READ = ("django_session", "accounts_token", "django_cache")
+# Tables that read-only requests may write to: sessions, token last-used times, rate limit counters, and the
+# read schedule that the deploy gate brings forward.
+TABLES_WRITTEN_ON_READ = ("django_session", "accounts_token", "django_cache", "databases_schemasource")
 WRITE_SQL_RE = re.compile(
     r'^\s*(?:INSERT INTO|UPDATE|DELETE FROM|MERGE INTO|TRUNCATE)\s+(?:ONLY\s+)?"?(\w+)"?', re.IGNORECASE
 )

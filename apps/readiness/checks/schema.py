@@ -1,4 +1,4 @@
-"""Checks that the target can run against the present database schema.
+"""Checks that the target and the live release can run against the present database schema.
 
 Only a check that a user asks for reads the database. Any other uses the stored snapshots.
 An incompatibility is `at_risk`, because a proposal is accepted with a loss that approvers must accept.
@@ -18,14 +18,18 @@ from apps.deployments.models import Deployment, Environment
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
+from apps.rollbacks.planning.schema_changes import describe_read_time
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
+LIVE_RELEASE_FIX = "Finish the deployment, reverse its migrations, or record the objects that the release does not use."
+LIVE_RELEASE_CAUSE_PREFIX = "schema_changed_under_live:"
 NO_EVIDENCE_FIX = "Connect the Postgres database, report migrations with each deployment, or record that there is none."
 READ_NOW_FIX = "Read the schema now."
 NEXT_RELEASE_FIX = "Review the migrations since the target. The check recovers once a newer release is the target."
 FIX_BY_GAP = {
+    Gap.DEPLOYING: READ_NOW_FIX,
     Gap.NOT_READ: READ_NOW_FIX,
     Gap.OUTDATED: READ_NOW_FIX,
     Gap.NO_BASELINE: NEXT_RELEASE_FIX,
@@ -35,7 +39,7 @@ FIX_BY_GAP = {
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
-    """Check that the release to roll back to can run on the current database schema.
+    """Check that the live release and the release to roll back to can run on the current database schema.
 
     A database that cannot be read is reported separately, with an unknown result.
     """
@@ -43,27 +47,35 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     target = context.target
     if context.is_requested:  # a user asked for this check; otherwise the stored schema is used
         read_now(environment)
+    url = reverse("schema:detail", args=[environment.service.slug, environment.name])
+    if environment.live and (live_verdict := assess_live_release(environment.live)).breaking_changes:
+        fix = Fix(LIVE_RELEASE_FIX, f"{url}?target={environment.live_id}")
+        cause = f"{LIVE_RELEASE_CAUSE_PREFIX}{environment.pk}"
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(live_verdict), cause, fix)
     if target is None:
         return
 
     current_deployment = environment.rollback_source(target)
     verdict = assess_target(target, current_deployment)
-    url = reverse("schema:detail", args=[environment.service.slug, environment.name])
     unreadable_database = verdict.evidence.failing_database if verdict.evidence else None
     has_known_incompatibility = not verdict.is_satisfied
     if has_known_incompatibility:
         deduplication_key = _get_incompatibility_cause(environment, current_deployment)
         fix = Fix(REPAIR_FIX if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, verdict.because, deduplication_key, fix)
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
     elif unreadable_database is None:
         yield from _check_without_known_risk(environment, verdict, url)
 
     if unreadable_database:
         connection = unreadable_database.connection
-        message = f"The database schema could not be read through “{connection.name}”, so it may have changed."
-        fix = Fix("Restore the connection's access to the database. The schema page shows the error.", url)
+        message = verdict.unknown_reason if has_known_incompatibility else _describe(verdict)
+        fix = Fix(f"Restore access to the database through “{connection.name}”. The schema page shows the error.", url)
         result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
         yield replace(result, fix=fix)  # instead of the generic advice for a failing connection
+
+
+def _describe(verdict: SchemaVerdict) -> str:
+    return f"{verdict.because} {describe_read_time(verdict.evidence)}".strip()
 
 
 def _get_incompatibility_cause(environment: Environment, current_deployment: Deployment | None) -> str:
@@ -77,7 +89,7 @@ def _get_incompatibility_cause(environment: Environment, current_deployment: Dep
 def _check_without_known_risk(environment: Environment, verdict: SchemaVerdict, url: str) -> Iterator[CheckResult]:
     """Report a schema with no known incompatibility: as ready, or as unknown if there is too little data to tell."""
     if not verdict.unknown_reason:
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, verdict.because)
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict))
         return
     # `evidence` comes from snapshots of a connected database's schema. `gap` says why they are inconclusive.
     snapshot_problem = verdict.evidence.gap if verdict.evidence else None
@@ -87,4 +99,4 @@ def _check_without_known_risk(environment: Environment, verdict: SchemaVerdict, 
         return
     fix = Fix(FIX_BY_GAP[snapshot_problem] if snapshot_problem else NO_EVIDENCE_FIX, url)
     deduplication_key = f"schema_unknown:{environment.pk}"
-    yield CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, verdict.because, deduplication_key, fix)
+    yield CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, _describe(verdict), deduplication_key, fix)

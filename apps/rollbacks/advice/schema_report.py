@@ -9,7 +9,7 @@ from apps.databases.models import SchemaExemption
 from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import list_targets, select_for_proposal
 from apps.rollbacks.planning.repair_step import get_step_blocker
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
         if target not in selectable:  # the report's list of choices must include the selected one
             selectable.append(target)
         replaced_release = environment.rollback_source(target)
-        verdict = assess_target(target, replaced_release)
+        verdict = assess_live_release(target) if target == replaced_release else assess_target(target, replaced_release)
     exemptions = environment.schema_exemptions.select_related("deployment", "created_by").order_by("created_at")
     return SchemaReport(
         targets=selectable,

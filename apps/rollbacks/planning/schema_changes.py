@@ -53,17 +53,20 @@ def serialize_change(assessed: AssessedChange) -> SchemaChangeSpec:
     }
 
 
+def describe_read_time(evidence: CatalogueEvidence | None) -> str:
+    """Return when the schema was read as a sentence, or "" if it never was."""
+    if evidence is None or evidence.read_at is None:
+        return ""
+    return f"The database schema was last read on {evidence.read_at.astimezone(UTC):%-d %b %Y at %H:%M} UTC."
+
+
 def list_read_findings(evidence: CatalogueEvidence) -> list[Finding]:
     """Report when the schema was read. Findings are not hashed, so a later read does not change the plan's hash."""
     if evidence.read_at is None:
         return []
-    read_at = evidence.read_at.astimezone(UTC)
-    level = "ok"
-    text = f"The database schema was last read on {read_at:%-d %b %Y at %H:%M} UTC."
-    if evidence.failing_database:
-        level = "warning"
-        text += " The latest attempt failed, so later changes are not known."
-    return [{"level": level, "code": READ_FINDING_CODE, "text": text, "read_at": read_at.isoformat()}]
+    level = "warning" if evidence.failing_database else "ok"
+    read_at = evidence.read_at.astimezone(UTC).isoformat()
+    return [{"level": level, "code": READ_FINDING_CODE, "text": describe_read_time(evidence), "read_at": read_at}]
 
 
 def find_read_time(findings: Iterable[Finding]) -> str | None:

@@ -174,7 +174,7 @@ class SchemaVerdict:
 
     def _explain_compatibility(self) -> str:
         count = len(self.migrations)
-        if count == 0 and self.is_target_live:
+        if count == 0 and self.is_target_live and not self.evidence:
             return f"{self.target} is already live, so this plan does not put older code on the database."
         if self.evidence:  # the database's schema was inspected
             explanation = schema_changes.explain_compatibility(self.evidence)
@@ -193,6 +193,8 @@ class SchemaVerdict:
         if self.repair_step:
             sentences.append(f"Step {self.repair_step} repairs {self.repair.names} before the switch.")
         if self.breaking_changes:
+            if self.is_target_live:
+                sentences.append("The schema has changed under the live release.")
             sentences += [f"{self.target} may fail against the current schema.", change_details]
             if self.steps:  # the plan's steps that change the database
                 sentences.append(f"Check that this is resolved when {self._describe_steps()}.")
@@ -302,6 +304,15 @@ def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> di
     return {target.pk: _build_verdict(target, live, releases, changes_by_target.get(target.pk)) for target in targets}
 
 
+def assess_live_release(live: Deployment) -> SchemaVerdict:
+    """Return whether the live release fits the present schema, which a later release may have migrated."""
+    evidence = load_evidence([live], live).get(live.pk)
+    if evidence is None:
+        return SchemaVerdict(live.version, is_target_live=True)
+    reason = evidence.describe_gap(live.version)
+    return SchemaVerdict(live.version, unknown_reason=reason, is_target_live=True, evidence=evidence)
+
+
 def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:
     """Return the positions of the planned steps that change or restore the database."""
     return tuple(
@@ -360,9 +371,7 @@ def _build_verdict(
     if is_target_live:
         return verdict
     if evidence:
-        # A gap in the recorded schema history makes the verdict unknown.
-        unknown_reason = evidence.gap.describe(target.version) if evidence.gap else ""
-        return replace(verdict, evidence=evidence, unknown_reason=unknown_reason)
+        return replace(verdict, evidence=evidence, unknown_reason=evidence.describe_gap(target.version))
 
     # The rollback replaces the live release too, even if that was deployed before the target.
     replaced_releases = later_releases if live in later_releases else [*later_releases, live]

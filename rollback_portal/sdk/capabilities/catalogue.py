@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from typing import Any, Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
 SNAPSHOT_FORMAT = 1
 DEFAULT_SCHEMA = "public"
@@ -20,6 +20,13 @@ _PLAIN_IDENTIFIER_RE = re.compile(r"[a-z_][a-z0-9_$]*")
 
 class InvalidSnapshotError(ValueError):
     """A document is not a catalogue snapshot in a format that this version can read."""
+
+
+class DatabaseUnreachableError(ProviderError):
+    """The database did not answer, or refused or dropped the connection.
+
+    That includes a rejected login, because libpq has no code that distinguishes it from the other refusals.
+    """
 
 
 @dataclass(frozen=True)
@@ -106,7 +113,7 @@ class SupportsCatalogue(Protocol):
     """Optional read-only capability to read a Postgres catalogue. Test for it with `isinstance`."""
 
     def read_catalogue(self, access: ConnectionConfig) -> CatalogueSnapshot:
-        """Return the database's present structure. Raises `ProviderError`.
+        """Return the database's present structure. Raises `ProviderError`, such as `DatabaseUnreachableError`.
 
         Reads no table rows except the migration history. It can take a minute, so call it only from background work.
         """

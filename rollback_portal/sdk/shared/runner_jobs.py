@@ -45,7 +45,11 @@ def describe_target(access: ConnectionConfig, kind: JobKind, name: str) -> Mappi
 
 def read_from_runner(access: ConnectionConfig, job: Job) -> Mapping[str, Any]:
     """Run a read-only job and return its data. Raises ProviderError."""
-    result = get_runner(access).run(job)
+    return get_job_data(job, get_runner(access).run(job))
+
+
+def get_job_data(job: Job, result: JobResult) -> Mapping[str, Any]:
+    """Return the data of a read-only job. Raises ProviderError if the job failed."""
     if result.status is JobStatus.FINISHED and not result.exit_code:
         return result.data
     is_unreachable = result.status in (JobStatus.NOT_STARTED, JobStatus.SILENT)

@@ -8,15 +8,16 @@ from collections.abc import Mapping
 from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
-from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
+from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError
 from rollback_portal.sdk.check_support import ReadOnlyProvider
 from rollback_portal.sdk.contract import ConnectionConfig, Field, Finding, ProviderError
 from rollback_portal.sdk.outcomes import sanitise_text
-from rollback_portal.sdk.runners import Job, JobKind
+from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from rollback_portal.sdk.shared import runner_jobs
 from rollback_portal.sdk.shared.catalogue import reader
 
 CHECK_TIMEOUT_SECONDS = 10.0
+OLD_RUNNER_MESSAGE = "The runner is too old to report whether the database is unreachable. Upgrade the runner."
 
 
 class PostgresRunner(ReadOnlyProvider):
@@ -66,9 +67,14 @@ def _get_target_name(access: ConnectionConfig) -> str:
 def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -> Mapping[str, object]:
     name = _get_target_name(access)
     # Fails if the runner lacks this target, so that an older runner never gets a kind of job that it cannot parse.
-    runner_jobs.describe_target(access, JobKind.POSTGRES, name)
+    description = runner_jobs.describe_target(access, JobKind.POSTGRES, name)
     job = Job(JobKind.POSTGRES, name, operation, read_only=True, timeout_seconds=timeout_seconds)
-    return runner_jobs.read_from_runner(access, job)
+    result = runner_jobs.get_runner(access).run(job)
+    if result.exit_code == reader.CONNECTION_FAILED_EXIT_CODE:
+        raise DatabaseUnreachableError(result.message)
+    if result.status is JobStatus.REJECTED and not description.get("reports_unreachable"):
+        raise ProviderError(f"{result.message} {OLD_RUNNER_MESSAGE}")
+    return runner_jobs.get_job_data(job, result)
 
 
 def _decode_records(payload: Any) -> list[str]:

@@ -24,6 +24,7 @@ import psycopg
 from psycopg import pq
 
 from rollback_portal.sdk.api_client import require_credential
+from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.contract import CallProgress, ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError, exchange_listener
 from rollback_portal.sdk.network import egress_policy
@@ -38,7 +39,16 @@ SCHEMES = ("postgresql",)
 TLS_MODES = ("verify-full", "require", "disable")
 DISABLED_MESSAGE = "SQL scripts are disabled on this installation. An operator can enable them with SQL_SCRIPTS=on."
 AS_OF_SETTING = "as_of"  # set only by `get_historical_config`
+CONNECTION_SQLSTATES = ("08", "53300", "57P0")  # prefixes: connection exception, too many connections, shutdown
 Connection = psycopg.Connection[tuple[Any, ...]]
+
+
+class ConnectionFailedError(NotSentError, DatabaseUnreachableError):
+    """No address of the database accepted a connection."""
+
+
+class LoginRejectedError(MisconfiguredError, DatabaseUnreachableError):
+    """The server refused the connection after it had received the password."""
 
 
 class DatabaseAddress(NamedTuple):
@@ -154,6 +164,13 @@ def format_error(access: ConnectionConfig, error: psycopg.Error) -> str:
     return sanitise_text(redacted_message) + code
 
 
+def is_connection_failure(error: psycopg.Error) -> bool:
+    """Return whether an open connection was lost, or was refused by the server behind a pooler."""
+    if error.sqlstate is None:
+        return isinstance(error, psycopg.OperationalError)
+    return error.sqlstate.startswith(CONNECTION_SQLSTATES)
+
+
 def log(access: ConnectionConfig, line: str) -> None:
     """Append a line to the step log. SQL text is never logged, because it may contain row data."""
     if listener := exchange_listener.get():
@@ -183,7 +200,7 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
         raise NotSentError(f"Could not connect to the database: {resolve_error} Nothing was changed.")
 
     error_text = "timed out"
-    error_class = NotSentError
+    error_class: type[NotSentError] = NotSentError
     for address in addresses:
         if time.monotonic() >= deadline:
             break
@@ -196,7 +213,9 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
             error_text = format_error(access, error)
             # libpq gives no SQLSTATE here, so treat any failure after the password was sent as a rejected login.
             if error.pgconn and error.pgconn.used_password:
-                error_class = MisconfiguredError
+                error_class = LoginRejectedError
+            elif error_class is NotSentError:
+                error_class = ConnectionFailedError
         except (OSError, ValueError) as error:
             error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))
 

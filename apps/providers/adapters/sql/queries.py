@@ -14,6 +14,7 @@ from apps.providers.adapters.sql import client, safety_copy, scripts
 from apps.providers.adapters.sql.called_functions import reject_volatile_functions
 from apps.providers.adapters.sql.client import Connection
 from apps.providers.adapters.sql.script_run import get_lock_key
+from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -44,7 +45,8 @@ def read_only_connection(
             client.begin_read_only(connection, timeout_seconds - 1)
             yield connection
     except psycopg.Error as error:
-        raise ProviderError(
+        error_class = DatabaseUnreachableError if client.is_connection_failure(error) else ProviderError
+        raise error_class(
             f"Could not query {client.describe_database(access)}: {client.format_error(access, error)}."
         ) from None
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from rollback_portal.runner.catalogue_query import (
     CATALOGUE_QUERY,
+    CONNECTION_FAILED_EXIT_CODE,
     HISTORY_KIND,
     MAX_CATALOGUE_BYTES,
     MAX_HISTORY_ENTRIES,
@@ -20,6 +21,7 @@ from rollback_portal.sdk.contract import ProviderError
 
 __all__ = [
     "CATALOGUE_QUERY",
+    "CONNECTION_FAILED_EXIT_CODE",
     "MAX_CATALOGUE_BYTES",
     "QUERY_VERSION",
     "READ_TIMEOUT_SECONDS",
