@@ -221,9 +221,8 @@ class ComposeTarget:
         if release is None:
             raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
         is_other_release = current_reference != release.reference
-        matches = history.list_matches(state.image_ids)
         restore = None
-        if restores or (is_other_release and release in matches):
+        if restores or (is_other_release and _differs_only_in_configuration(history, state, release)):
             restore = ConfigurationRestore(project, state, history.configurations, release)
         rollback = Rollback(project, state, history, release, restore=restore)
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
@@ -233,6 +232,18 @@ class ComposeTarget:
                 "does not change the Compose file."
             )
         return rollback
+
+
+def _differs_only_in_configuration(history: History, state: ProjectState, release: Release) -> bool:
+    """Return whether a release that is not running has the running images.
+
+    If containers are missing, as after `docker compose down`, the release that ran last stands for them.
+    """
+    if state.image_ids:
+        return release in history.list_matches(state.image_ids)
+    last = history.list_by_last_run()[0]
+    has_other_images = any(state.get_image_ids(name) - {last.image_ids.get(name)} for name in state.containers)
+    return not has_other_images and release != last and release in history.list_matches(last.image_ids)
 
 
 def _detect_partial_deployment(history: History, state: ProjectState, hold: Hold) -> ProjectState:

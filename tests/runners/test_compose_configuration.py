@@ -6,9 +6,11 @@ import json
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from apps.providers.adapters.compose.provider import Compose
 from rollback_portal.runner.compose_configuration import parse_assignments
 from rollback_portal.runner.compose_history import MAX_RELEASES, History, Switch, compute_reference
 from rollback_portal.runner.compose_images import Image
@@ -16,6 +18,8 @@ from rollback_portal.runner.compose_project import ComposeFiles, ProjectConfig
 from rollback_portal.runner.compose_restore import edit_assignments
 from rollback_portal.runner.local_target import ListedRelease, LocalStatus
 from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.sdk.contract import ActionCall
+from rollback_portal.sdk.shared import runner_jobs
 
 SERVICES = ("web", "worker")
 
@@ -146,7 +150,7 @@ def test_changes_do_not_push_out_older_images_and_old_values_are_deleted(project
         current = project.up("2.0", f"s3cret-{number:02}")
     commands = []
     project.run_docker = lambda *arguments: commands.append(arguments[:2]) or SimpleNamespace(status="", message="")
-    project.context.log = print
+    project.context.log = Mock()
 
     History(project).protect_images(current, 2, dict.fromkeys(["sha256:1.0", "sha256:2.0"]))
 
@@ -181,6 +185,20 @@ def test_tokens_differ_between_servers(tmp_path):
 def test_edit_keeps_everything_else_in_an_env_file(text, values, expected):
     assert edit_assignments(text, values) == expected
     assert {name: parse_assignments(expected).get(name) for name in values} == values
+
+
+def test_released_runner_gets_only_the_arguments_that_it_knows(monkeypatch):
+    jobs, access = [], Mock(settings={"target": "shop"})
+    monkeypatch.setattr(runner_jobs, "describe_target", lambda *_: {})
+    monkeypatch.setattr(runner_jobs, "read_from_runner", lambda access, job: jobs.append(job) or {})
+
+    plain, restoring = (
+        Compose().resolve_parameters(access, ActionCall("rollback", {"deployment": "a", "restore_configuration": flag}))
+        for flag in (False, True)
+    )
+
+    assert (plain.parameters, plain.refusals, len(restoring.refusals)) == ({}, [], 1)
+    assert [job.arguments for job in jobs] == [{"release": "a"}]
 
 
 def test_local_version_means_the_configuration_that_ran_last():

@@ -118,6 +118,8 @@ def test_configuration_goes_back_with_an_image_only_if_asked(project, host):
     assert host.read(".env")[".env"].endswith("\nKEY=s3cret-2\n")
 
     host.deploy({".env": "TAG=1.0\nKEY=s3cret-3\n"})
+    project.docker("compose", "down")
+    assert "Changed back: KEY. If" in host.plan(first)[0].risks[0]
     resolved, call = host.plan(second, restore_configuration=True)
     assert "Changed back: KEY. If" in resolved.risks[0]
     host.run(call)
