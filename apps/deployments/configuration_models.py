@@ -34,11 +34,11 @@ class DeploymentConfigurationFields(models.Model):
 
     @property
     def configuration_note(self) -> str:
-        """What tells it from other deployments of its version, such as "configuration change: API_URL", or ""."""
+        """What tells it from other deployments of its version, such as "configuration change (API_URL)", or ""."""
         if not self.is_configuration_change:
             return ""
         names = format_variables(self.changed_variables)
-        return f"configuration change: {names}" if names else "configuration change"
+        return f"configuration change ({names})" if names else "configuration change"
 
 
 def format_variables(names: Sequence[str]) -> str:

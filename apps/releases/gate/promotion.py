@@ -131,10 +131,11 @@ def list_configuration_warnings(resolution: Resolution, visibility: Visibility) 
         if not latest.is_configuration_change or not is_visible(latest, visibility):
             continue
         location = f"in {latest.environment.name}"
-        if latest.has_proven_build and get_eligibility(latest).is_excluded:
+        is_faulty = latest.has_failed_verification or latest.rolled_back_by or latest.good is False
+        if latest.has_proven_build and is_faulty:
             warnings.append(
-                f"{resolution.name} had problems {location} after a {latest.configuration_note}. That does not block "
-                "the release, so check the configuration that you deploy it with."
+                f"A {latest.configuration_note} failed or was rolled back {location}. That does not block "
+                f"{resolution.name}, so check the configuration that you deploy it with."
             )
         elif latest.has_passed_verification and earlier and earlier[-1].has_failed_verification:
             warnings.append(

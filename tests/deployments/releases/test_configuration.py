@@ -234,5 +234,5 @@ def test_service_page_names_the_changed_variables(eu, ada):
     register(eu)
     register(eu, env_changes=[{"name": "API_URL", "before": "old-secret", "after": "new-secret"}])
     page = make_browser(ada).get(f"/services/{eu.service.slug}/", {"environment": "eu"}).content.decode()
-    assert "configuration change: API_URL" in page
+    assert "configuration change (API_URL)" in page
     assert eu.live.env_changes == [{"name": "API_URL"}]
