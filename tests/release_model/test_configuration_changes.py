@@ -54,7 +54,7 @@ def test_bad_variable_fails_verification_and_is_rolled_back_without_blocking_the
     assert (run.state, str(run.target_id)) == ("succeeded", good_id)
     assert not host.get_serving().is_broken
     proposal = portal._get(f"/rollbacks/{run.pk}")
-    findings = {finding["code"]: finding["text"] for finding in proposal["findings"]}
+    findings = {finding.get("code"): finding["text"] for finding in proposal["findings"]}
     assert "ALLOWED_HOSTS" in findings["target_configuration_only"]
     assert verify()[0] == good_id
     assert portal.passes_gate(GateQuestion(BUILD.version))

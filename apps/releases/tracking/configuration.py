@@ -130,8 +130,10 @@ def _adopt_registered_version(deployment: Deployment) -> None:
         return
     rows = Deployment.objects.filter(environment=deployment.environment_id, release=deployment.release_id)
     registered = rows.filter(discovered=False).order_by("deployed_at").last()
-    if registered and registered.version != deployment.version:
-        deployment.add_alias(deployment.version)
-        deployment.version = registered.version
-        deployment.save(update_fields=["version", "aliases"])
-        link_deployment(deployment)
+    if registered is None or registered.version == deployment.version:
+        return
+    deployment.add_alias(deployment.version)
+    # `sync_variables` holds no lock, so the pipeline may have registered it since it was loaded.
+    rows.filter(pk=deployment.pk, discovered=True).update(version=registered.version, aliases=deployment.aliases)
+    deployment.refresh_from_db(fields=["version", "aliases"])
+    link_deployment(deployment)
