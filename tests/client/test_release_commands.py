@@ -58,6 +58,13 @@ def test_register_without_options_reports_no_migrations_and_no_verdict(admin, ru
     assert not deployment.has_migration_report
 
 
+def test_register_reports_a_configuration_change_without_its_value(admin, run_cli):
+    assert run_cli(admin, "register", "v1")[0] == 0
+    assert run_cli(admin, "register", "v1", "--changed-variable", "API_KEY=secret")[0] == 0
+    assert Deployment.objects.get(is_configuration_change=True).env_changes == ["API_KEY"]
+    assert "API_KEY" in run_cli(admin, "verify", "v1")[1]
+
+
 @pytest.mark.parametrize(
     ("option", "expected"),
     [

@@ -63,6 +63,12 @@ def test_probe_detects_changed_variables(hosted_environment: Environment, ada: P
     assert body["env_changes"] == [change]
 
 
+def test_redeployment_with_other_variables_is_a_configuration_change(hosted_environment: Environment) -> None:
+    Deployment.objects.filter(reference=LIVE).update(release=get_deployment(hosted_environment, BEFORE).release)
+    sync_variables(hosted_environment)
+    assert list(Deployment.objects.filter(is_configuration_change=True)) == [get_deployment(hosted_environment, LIVE)]
+
+
 def test_variable_values_are_not_stored(hosted_environment: Environment) -> None:
     sync_variables(hosted_environment)
     text = json.dumps([get_deployment(hosted_environment, reference).variables for reference in (LIVE, BEFORE, OLDER)])

@@ -126,6 +126,12 @@ def test_configuration_change_takes_the_version_that_the_pipeline_registered(hos
     assert (third.reference, third.version, third.release) == ("release-3", "v3.7", first.release)
 
 
+def test_verify_returns_the_stored_verdict_if_the_host_is_unreachable(hosting, verified, ada):
+    hosting.problem = "Host did not respond."
+    query = {"service": "portal", "environment": "production", "version": "v3.7"}
+    assert make_api_client(ada).get("/api/v1/verification", query).json()["id"] == str(verified.pk)
+
+
 def test_restart_is_no_configuration_change(hosting, verified):
     reconfigure(hosting)
     restarted = hosting.poll()
