@@ -13,7 +13,7 @@ from django.db.models import QuerySet
 
 from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.names import ReleaseName, parse_name
-from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 from apps.releases.identity.resolving import Resolution, has_several_commits, resolve
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_release_verdicts, list_verdicts
@@ -49,8 +49,11 @@ def _was_rolled_back_to_same_label(
     pin = get_active_pin(environment)  # after a rollback, this keeps production on the rollback's target
     if pin is None or not _has_label(pin.deployment, name):
         return False
-    builds = [row for row in deployments if not (row.is_configuration_change and row.has_same_release(pin.deployment))]
-    return any(deployment.rolled_back_by for deployment in builds)
+    for deployment in deployments:
+        has_own_configuration = deployment.is_configuration_change or deployment.configuration
+        if deployment.rolled_back_by and not (has_own_configuration and has_same_build(deployment, pin.deployment)):
+            return True
+    return False
 
 
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:

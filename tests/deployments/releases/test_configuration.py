@@ -132,6 +132,15 @@ def test_verify_returns_the_stored_verdict_if_the_host_is_unreachable(hosting, v
     assert make_api_client(ada).get("/api/v1/verification", query).json()["id"] == str(verified.pk)
 
 
+def test_rollback_to_a_configuration_that_was_never_registered_leaves_the_gate_open(hosting, verified):
+    """After an image rollback, Compose lists the target's earlier configuration as a separate, older deployment."""
+    earlier = replace(hosting.entries[0], reference="release-0", aliases=(), variables=build_variables(DEBUG="1"))
+    hosting.entries.insert(1, earlier)
+    hosting.poll()
+    roll_back(hosting.environment, resolve_target(hosting.environment, "release-0"))
+    assert check_gate(hosting.environment, "v3.7") == ""
+
+
 def test_restart_is_no_configuration_change(hosting, verified):
     reconfigure(hosting)
     restarted = hosting.poll()
