@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Any
 from uuid import UUID
 
 from django.db.models import DateTimeField, Exists, F, OuterRef, Q, QuerySet, Subquery
@@ -14,7 +15,7 @@ from apps.incidents.models import AffectedEnvironment, Incident
 from apps.timeline.models import Event
 
 
-def get_causes() -> QuerySet[Incident]:
+def get_causes() -> QuerySet[Any]:
     """Return the incidents that count against the release that they blame: all but drills and false alarms.
 
     A merged duplicate counts too, unless the incident that it was merged into has since changed or cleared the blame.

@@ -12,7 +12,7 @@ from apps.deployments.freezes.shared_accounts import find_release_blocks
 from apps.deployments.models import Environment, Freeze, Service
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
-from apps.releases.gate import identity, promotion, redeployment
+from apps.releases.gate import lookup, promotion, redeployment
 from apps.releases.gate.identification import Identification, identify
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName, parse_name
@@ -55,7 +55,7 @@ def evaluate_gate(
     version = version.strip()
     commit = commit.strip()
     # Find the past deployments that `version` may refer to, and from those, which release it is.
-    resolution = identity.resolve_for(environment, parse_name(version, commit))
+    resolution = lookup.resolve_for(environment, parse_name(version, commit))
     identification = identify(resolution, environment, visibility)
     if environment.archived_at:
         return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
@@ -126,7 +126,7 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
     Each such event is a verdict. Its details are redacted if the viewer cannot see the environment where it happened.
     """
     name = resolution.name
-    verdicts = [verdict.redact(visibility) for verdict in identity.find_verdicts(environment, resolution)]
+    verdicts = [verdict.redact(visibility) for verdict in lookup.find_verdicts(environment, resolution)]
     verdicts.sort(key=lambda verdict: verdict.is_redacted)  # visible ones first, as the first is described
 
     reasons = []
@@ -155,7 +155,7 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     if names_exact_image:
         return advice
     # A rollback between two builds of the same code also shows that several images exist.
-    may_mean_several_images = len(digests) > 1 or any(identity.is_build_rollback(verdict) for verdict in verdicts)
+    may_mean_several_images = len(digests) > 1 or any(lookup.is_build_rollback(verdict) for verdict in verdicts)
     if may_mean_several_images:
         return f"{advice} {name} may mean more than one image. Pass the image digest to say which one you deploy."
     may_be_moved_tag = not name.commit and not resolution.matches  # such as "latest", which has no certain match
@@ -193,7 +193,7 @@ def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Block a release that has no rollback plan."""
-    deployment = identity.find_latest(environment.deployments.all(), version, commit)
+    deployment = lookup.find_latest(environment.deployments.all(), version, commit)
     if has_rollback_playbook(environment, deployment):
         return []
     return [
@@ -207,7 +207,7 @@ def check_migrations_reversible(service: Service, environment: Environment, vers
 
     Migrations are declared when the release is registered.
     """
-    deployment = identity.find_latest(service.deployments.all(), version, commit)
+    deployment = lookup.find_latest(service.deployments.all(), version, commit)
     if deployment is None:
         return []
     irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]
@@ -228,7 +228,7 @@ def check_forward_fix_in_progress(service: Service, environment: Environment, ve
     runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
     runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
     runs_of_other_releases = (
-        run for run in runs if not run.target or not identity.is_release(run.target, version, commit)
+        run for run in runs if not run.target or not lookup.is_release(run.target, version, commit)
     )
     run = next(runs_of_other_releases, None)
     if run is None or run.approved_at is None:  # an active run is always approved; the second test narrows the type

@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
-from apps.releases.gate.identity import is_release
+from apps.releases.gate.lookup import is_release
 from apps.releases.gate.promotion import has_served
 from apps.releases.identity.names import ReleaseName
 from apps.releases.identity.release_identity import ReleaseIdentity

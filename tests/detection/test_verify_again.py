@@ -17,7 +17,7 @@ from apps.releases.targets.candidates import list_targets, resolve_target, selec
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.merging import merge_deployments
-from apps.releases.verification.reverification import verify_again
+from apps.releases.tracking.reverification import verify_again
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

@@ -23,7 +23,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.events import DEPLOYMENT_BLOCKED
 from apps.deployments.models import Pin
-from apps.releases.gate.pin_approvals import list_pin_requests
+from apps.releases.tracking.pin_approvals import list_pin_requests
 from apps.releases.tracking.pin_sync import get_blocked_deployments
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event

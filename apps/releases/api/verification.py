@@ -23,7 +23,7 @@ from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report
-from apps.releases.verification.reverification import verify_again
+from apps.releases.tracking.reverification import verify_again
 
 HOST_TIMEOUT_SECONDS = 8.0  # within the time for which a client waits
 

@@ -17,7 +17,7 @@ from apps.accounts.visibility import Visibility
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
-from apps.releases.gate import identity
+from apps.releases.gate import lookup
 from apps.releases.gate.identification import is_visible
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import Resolution, has_several_commits
@@ -245,7 +245,7 @@ def is_return(environment: Environment, resolution: Resolution) -> bool:
     if not previously_live:
         # The target of a rollback that is still blocking new releases (the pin) counts too.
         pin = get_active_pin(environment)
-        return pin is not None and identity.is_release(pin.deployment, name.text, name.commit)
+        return pin is not None and lookup.is_release(pin.deployment, name.text, name.commit)
     if Resolution(name, previously_live).is_one_image:  # matched by digest, so the name cannot mean anything else
         return True
 

@@ -29,11 +29,11 @@ from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_active
 from apps.deployments.event_names import get_environment_names
 from apps.deployments.models import Environment, Pin
-from apps.releases.gate import identity
-from apps.releases.gate.pin_approvals import APPROVAL_KIND, covers, get_verified_content, list_pin_requests
+from apps.releases.gate import lookup
 from apps.releases.identity import resolving
 from apps.releases.identity.names import parse_name
 from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.tracking.pin_approvals import APPROVAL_KIND, covers, get_verified_content, list_pin_requests
 from apps.releases.verdicts import ROLLED_BACK, Verdict
 from apps.timeline.audit_log import System, record_event
 
@@ -96,7 +96,7 @@ def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
 def get_pin_block_reason(environment: Environment, version: str, commit: str = "") -> str:
     """Return why `version` is blocked after a rollback and what is needed, or "" if it may be deployed."""
     pin = get_active_pin(environment)  # a deploy block on every release but the one that was rolled back to
-    if pin is None or identity.is_release(pin.deployment, version, commit):
+    if pin is None or lookup.is_release(pin.deployment, version, commit):
         return ""
     version_requests = _list_covering_requests(pin, environment, version, commit)
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
@@ -114,7 +114,7 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
         pending_request = open_requests[0]
         until = f"{pending_request.expires_at:%Y-%m-%d %H:%M} UTC"
         return f"{reason}. The request from {pending_request.requester.name} is pending and expires at {until}."
-    if identity.is_ambiguous(environment, version, commit):
+    if lookup.is_ambiguous(environment, version, commit):
         if commit:
             advice = f"Request approval for {commit}"
         else:
@@ -126,7 +126,7 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
 def list_hold_warnings(environment: Environment, version: str, commit: str) -> list[str]:
     """Warn that a hold would keep the release from going live. It is no reason to block: the pipeline may lift it."""
     pin = get_active_pin(environment) if environment.hold_reason else None
-    if pin is None or identity.is_release(pin.deployment, version, commit):
+    if pin is None or lookup.is_release(pin.deployment, version, commit):
         return []
     return [f"Deploying {parse_name(version)} will not make it live. {environment.hold_reason}"]
 
@@ -147,7 +147,7 @@ def list_blocking_rollbacks(
         # Once redeployment is approved, only a rollback elsewhere that is newer than the request still blocks it.
         elsewhere = [verdict for verdict in rollbacks if verdict.environment != environment]
         return [verdict for verdict in elsewhere if _get_rollback_time(verdict, pin) > approved.requested_at]
-    if identity.is_release(pin.deployment, version, commit):  # it is the release that was rolled back to
+    if lookup.is_release(pin.deployment, version, commit):  # it is the release that was rolled back to
         return [verdict for verdict in rollbacks if _blocks_pinned_release(verdict, pin, environment)]
     return rollbacks
 
@@ -163,7 +163,7 @@ def _blocks_pinned_release(past_rollback: Verdict, pin: Pin, environment: Enviro
         return True
     # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.
     is_other_release = past_rollback.deployment.release_id != pin.deployment.release_id
-    was_between_images_of_one_commit = identity.is_build_rollback(past_rollback)
+    was_between_images_of_one_commit = lookup.is_build_rollback(past_rollback)
     return was_between_images_of_one_commit and is_other_release
 
 
@@ -210,8 +210,8 @@ def _list_block_reasons(pin: Pin, version: str) -> list[str]:
     """Describe where the version was rolled back or marked as bad."""
     # Approvers may lack access to other environments, so those are not named.
     visibility = Visibility(environments=frozenset({pin.environment_id}))
-    resolved_version = identity.resolve_for(pin.environment, parse_name(version))
-    verdicts = identity.find_verdicts(pin.environment, resolved_version)
+    resolved_version = lookup.resolve_for(pin.environment, parse_name(version))
+    verdicts = lookup.find_verdicts(pin.environment, resolved_version)
     return [verdict.redact(visibility).describe() for verdict in verdicts]
 
 
@@ -247,7 +247,7 @@ def _require_unambiguous_version(environment: Environment, version: str) -> None
     commit_hash = parse_name(version).possible_commit_hash
     if candidates := resolving.list_commit_candidates(environment.service_id, commit_hash):
         raise resolving.build_ambiguity_error(version, candidates, advice="Enter the full hash.", field="version")
-    if identity.is_ambiguous(environment, version):
+    if lookup.is_ambiguous(environment, version):
         raise ApplicationError(
             f"{version} refers to more than one release in {environment}. Enter the commit SHA as the version.",
             code="ambiguous_version",
@@ -272,7 +272,7 @@ def _reject_duplicate_request(pin: Pin, environment: Environment, version: str) 
 def _list_covering_requests(pin: Pin, environment: Environment, version: str, commit: str) -> list[ApprovalRequest]:
     """Return the redeployment approval requests made under this pin (deploy block) that apply to the release."""
     # If the version label has been used for several releases, a request must match by commit or digest instead.
-    trust_label = not identity.is_ambiguous(environment, version, commit)
+    trust_label = not lookup.is_ambiguous(environment, version, commit)
     return [
         approval_request
         for approval_request in list_pin_requests(pin)

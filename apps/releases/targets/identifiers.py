@@ -10,12 +10,12 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
 from apps.releases.identity import resolving
-from apps.releases.identity.deployment_identity import has_unique_suffix
 from apps.releases.identity.names import ReleaseName, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.targets.hosted_releases import can_serve_again
 from apps.releases.tracking.configuration import differ_only_in_configuration
 from apps.releases.tracking.confirmation import list_candidates
+from apps.releases.tracking.deployment_identity import has_unique_suffix
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report

@@ -16,11 +16,12 @@ from apps.deployments import events
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.live_sources import SOURCE_REGISTRATION
 from apps.deployments.models import Deployment, Environment
-from apps.releases.identity import deployment_identity, matching
-from apps.releases.identity.deployment_identity import MAX_REGISTRATION_LEAD
+from apps.releases.identity import matching
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.matching import Candidate
 from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.tracking import deployment_identity
+from apps.releases.tracking.deployment_identity import MAX_REGISTRATION_LEAD
 from apps.releases.tracking.discovery import get_or_create_listed, infer_version
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.merging import find_survivor, merge_deployments

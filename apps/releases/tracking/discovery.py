@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.versions import SHORT_COMMIT_LENGTH
 from apps.providers.registry import get_provider
-from apps.releases.identity import deployment_identity
 from apps.releases.identity.linking import link_deployment
+from apps.releases.tracking import deployment_identity
 from apps.releases.tracking.host import HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.variable_snapshots import store_hosted_configuration
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment

@@ -22,9 +22,9 @@ from apps.deployments.live_sources import SOURCE_RUN
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment, Pin
 from apps.deployments.verification import QUEUED_REASON, VerificationState
-from apps.releases.gate.pin_approvals import is_redeployment_approved
 from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
+from apps.releases.tracking.pin_approvals import is_redeployment_approved
 from apps.releases.verdicts import ROLLED_BACK, Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import System, record_event
 

@@ -21,20 +21,20 @@ from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.versions import list_spellings
 from apps.releases.identity import matching
-from apps.releases.identity.deployment_identity import build_unique_reference, free_reference_if_gone
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.names import parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking import registration_rules
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change, select_current
 from apps.releases.tracking.confirmation import confirm_deployments, list_candidates
+from apps.releases.tracking.deployment_identity import build_unique_reference, free_reference_if_gone
 from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
 from apps.releases.tracking.live_release import format_not_live_reason, set_live, should_assume_live
 from apps.releases.tracking.live_sync import apply_host_report, has_fresh_host_report
 from apps.releases.tracking.registration_rules import Registration
 from apps.releases.tracking.release_changes import apply_registered_change, mark_if_registered_as_rebuild
-from apps.releases.verification.reverification import verify_redeployment
+from apps.releases.tracking.reverification import verify_redeployment
 from apps.timeline.audit_log import record_event
 
 HOST_TIMEOUT_SECONDS = 5.0

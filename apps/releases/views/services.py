@@ -28,7 +28,7 @@ from apps.releases.targets import image_checks
 from apps.releases.targets.probe import probe_targets
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.tracking.host import fetch_host_report
-from apps.releases.verification.reverification import verify_again
+from apps.releases.tracking.reverification import verify_again
 from apps.releases.views.forms import DeploymentForm, VerdictForm
 from apps.releases.views.service_page import build_environment_panels
 from apps.timeline.live.stream import get_latest_seq

@@ -9,7 +9,7 @@ from django.urls import reverse
 from apps.deployments import archiving, lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.releases.marking import mark_good, mark_unfit
-from apps.releases.verification.reverification import verify_again
+from apps.releases.tracking.reverification import verify_again
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back

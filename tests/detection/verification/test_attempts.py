@@ -2,7 +2,7 @@
 
 from apps.core.clock import frozen_at
 from apps.releases.targets.eligibility import get_eligibility
-from apps.releases.verification.reverification import verify_again
+from apps.releases.tracking.reverification import verify_again
 
 
 def request_attempt(team, release):
