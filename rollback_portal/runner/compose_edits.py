@@ -230,7 +230,10 @@ def _plan_variables(
     Stores the variables, and the Docker tags to recreate, in `edits`. Returns `config` if variables cannot be used.
     """
     finder = VariableFinder(edits.project, edits.hold.team_text, config)
-    variables, variable_files, tags, movable_tags = {}, {}, dict(edits.tags), set()
+    variables: dict[str, str] = {}
+    variable_files: dict[str, list[Path]] = {}
+    movable_tags: set[str] = set()
+    tags = dict(edits.tags)
     for service in edits.list_unresolved(config):
         image = images[service]
         can_retag = _can_retag(config, service, images)

@@ -55,8 +55,9 @@ def _announce(pin: Pin) -> int:
     environment = pin.environment
     people = [author for deployment in get_blocked_deployments(pin) for author in list_authors(deployment)]
     people += [request.requester for request in list_pin_requests(pin)]
-    people += [run.requester for run in Rollback.objects.filter(pk=pin.rollback_id).select_related("requester")]
-    active_people = filter_authorised([person for person in people if person and person.active], environment)
+    if pin.rollback_id:
+        people += [run.requester for run in Rollback.objects.filter(pk=pin.rollback_id).select_related("requester")]
+    active_people = filter_authorised([person for person in people if person.active], environment)
     audience = add_fallback_recipients(active_people, environment)
 
     reason = f"deployment-blocked:{pin.pk}"  # the deduplication key
