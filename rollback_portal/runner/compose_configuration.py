@@ -86,7 +86,7 @@ class ConfigurationReader:
 
     def __init__(self, project: Project, state: ProjectState) -> None:
         self.project = project
-        self.state = state
+        self.project_state = state
         self.templates: Mapping[str, Mapping[str, Any]] = {}  # the services without interpolation
         self.tag_variables: set[str] = set()
         self._configured = list_configured_values(state.config)
@@ -118,14 +118,14 @@ class ConfigurationReader:
 
     def read_files(self) -> dict[str, str]:
         """Return the text of each existing env file that the application's configuration comes from, by path."""
-        paths = [entry["path"] for service in self.state.containers for entry in self.list_env_files(service)]
+        paths = [entry["path"] for service in self.project_state.containers for entry in self.list_env_files(service)]
         texts = {path: read_file(Path(path)) for path in (*map(str, self.project.list_env_files()), *paths)}
         return {path: text for path, text in texts.items() if text is not None}
 
     def get_configured(self, config: ProjectConfig) -> ServiceValues:
         """Return the configuration that `config` gives the application."""
         values = list_configured_values(config)
-        return {service: self._without_tags(service, values[service]) for service in self.state.containers}
+        return {service: self._without_tags(service, values[service]) for service in self.project_state.containers}
 
     def get_running(self, service: str, container: Container) -> dict[str, str]:
         """Return a container's configuration, without what its image and the Docker CLI have added."""
@@ -211,7 +211,7 @@ class ConfigurationStore:
         previous = self.snapshots.get(self.running_id)
         if previous is None or not list_differences(previous.values, values):
             return False
-        for service, containers in reader.state.containers.items():
+        for service, containers in reader.project_state.containers.items():
             for container in containers:
                 pending = list_differences({service: reader.get_running(service, container)}, configured)
                 # An empty value is usually one that the team's shell supplies.

@@ -38,7 +38,7 @@ class ConfigurationRestore:
         if release.configuration not in store.snapshots:
             raise JobRejectedError(f"The runner has not recorded the configuration of {release.version}.")
         self.project = project
-        self.state = state
+        self.project_state = state
         self.version = release.version
         self.target = store.snapshots[release.configuration]
         self._reader = ConfigurationReader(project, state)
@@ -84,9 +84,11 @@ class ConfigurationRestore:
             f"The configuration of {self.version} is restored. {summary} If one of these is a password or key that "
             "was rotated, the old one is used again."
         ]
-        changes = list_differences(list_configured_values(self.state.config), list_configured_values(self._config))
-        for service in sorted(self.state.data_stores):
-            if self._config.services[service] != self.state.config.services[service]:
+        changes = list_differences(
+            list_configured_values(self.project_state.config), list_configured_values(self._config)
+        )
+        for service in sorted(self.project_state.data_stores):
+            if self._config.services[service] != self.project_state.config.services[service]:
                 names = join_names([change for change in changes if change.service == service]) or "one of them"
                 risks.append(
                     f"The data store {service} also uses {names}. It is not restarted now, but the next "
@@ -155,7 +157,7 @@ class ConfigurationRestore:
                 for path, text in files.items()
             }
             overrides = []
-            for service in self.state.config.services:
+            for service in self.project_state.config.services:
                 entries = self._reader.list_env_files(service)
                 if any(entry["path"] in copies for entry in entries):
                     entries = [{**entry, "path": copies.get(entry["path"], entry["path"])} for entry in entries]
@@ -171,7 +173,7 @@ class ConfigurationRestore:
 
     def _check(self, config: ProjectConfig) -> None:
         """Raise JobRejectedError unless the edited project has the release's configuration and the same images."""
-        current = self.state.config
+        current = self.project_state.config
         if config.services.keys() != current.services.keys() or any(
             config.get_image(service) != current.get_image(service) for service in current.services
         ):
