@@ -51,6 +51,7 @@ def append_change(
     records: list[Any], changes: Sequence[SchemaChange], previous_read_at: datetime, observed_at: datetime
 ) -> list[Any]:
     """Return `SchemaSource.recent_changes` with the result of comparing two consecutive reads."""
+    # An unreadable history is reported even if nothing has changed.
     names = list(dict.fromkeys(change.name for change in changes if change.severity != Severity.UNKNOWN))
     if not names:
         return records

@@ -58,6 +58,8 @@ def request_read(environment: Environment) -> None:
 @transaction.atomic
 def watch_for_migrations(environment: Environment) -> None:
     """Start frequent reads of the environment's databases, because the deploy gate has passed a release."""
+    if environment.live_id is None:
+        return
     connection_ids = get_active_bindings().filter(environment=environment).values("connection")
     sources = SchemaSource.objects.filter(connection__in=connection_ids).select_for_update(no_key=True)
     now = timezone.now()

@@ -11,9 +11,11 @@ partial indexes, generated columns, partition keys, views, triggers, rules and p
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
-# Snapshots are compared with older ones, so a change to the attributes needs a new version and a conversion.
+from rollback_portal.runner.migration_tools import MIGRATION_TOOLS, MigrationTool
+
+# Snapshots are compared with older ones, so a changed attribute needs a new version and a conversion. A new one
+# does not, if the comparison allows for its absence from stored snapshots and from older runners' results.
 QUERY_VERSION = 1
 MAX_OBJECTS = 250_000
 MAX_HISTORY_ENTRIES = 20_000
@@ -29,31 +31,6 @@ SUPABASE_SCHEMAS = (  # excluded only on Supabase, because applications elsewher
     *("auth", "storage", "realtime", "_realtime", "_analytics", "extensions", "graphql", "graphql_public"),
     *("net", "pgbouncer", "pgsodium", "pgsodium_masks", "supabase_functions", "vault"),
 )
-
-
-@dataclass(frozen=True)
-class HistoryTable:
-    """A migration history table: the columns that identify it, and the SQL expression for one entry."""
-
-    name: str
-    columns: tuple[str, ...]
-    entry: str
-
-
-HISTORY_TABLES = (  # the first match wins
-    HistoryTable("alembic_version", ("version_num",), "version_num"),
-    HistoryTable("_sqlx_migrations", ("version",), "version"),
-    HistoryTable("refinery_schema_history", ("version",), "version"),
-    HistoryTable("knex_migrations", ("name",), "name"),
-    HistoryTable("kysely_migration", ("name",), "name"),
-    HistoryTable("seaql_migrations", ("version",), "version"),
-    HistoryTable("gorp_migrations", ("id",), "id"),
-    HistoryTable("flyway_schema_history", ("version", "script"), "coalesce(version::text, script::text)"),
-    HistoryTable("schema_migrations", ("version", "dirty"), "version, CASE concat(dirty) WHEN 't' THEN ' (dirty)' END"),
-    HistoryTable("schema_migrations", ("version",), "version"),
-    HistoryTable("django_migrations", ("app", "name"), "app, '.', name"),
-    HistoryTable("_prisma_migrations", ("migration_name",), "migration_name"),
-)  # fmt: skip
 
 # For the current transaction only, because a pooler reuses the connection.
 SETTINGS_STATEMENTS = f"""
@@ -118,6 +95,13 @@ def _is_user_object(catalogue: str, oid: str) -> str:
         SELECT FROM pg_depend WHERE classid = '{catalogue}'::regclass AND objid = {oid} AND objsubid = 0
         AND (deptype = 'e' OR deptype = 'i' AND refclassid <> 'pg_class'::regclass) OFFSET 0
     )"""  # nosec B608 # built from constants
+
+
+def _is_failed(tool: MigrationTool) -> str:
+    """Return an SQL condition for a failed row. It compares text, so that no column type can cause an error."""
+    texts = {"True": "t", "False": "f", "None": ""}
+    conditions = [f"concat({column}) = '{texts.get(str(value), value)}'" for column, value in tool.failed.items()]
+    return " AND ".join(conditions) or "false"
 
 
 _SCHEMAS = f"""
@@ -230,10 +214,17 @@ FROM pg_index i LEFT JOIN LATERAL (
 WHERE i.indrelid = r.oid AND i.indisready
 """  # nosec B608 # built from constants
 
+# A PL/pgSQL statement that starts with `NEW.column :=` or `NEW.column =`.
+_ASSIGNMENT_PATTERN = r"""(?:;|\m(?:BEGIN|THEN|ELSE))\s*(?:--[^\n]*\n\s*)*NEW\.(?:"([^"]+)"|(\w+))\s*:?="""
 # The table's name is removed from a trigger's definition, so that the trigger stays the same when it is renamed.
 _TRIGGERS_RULES_AND_POLICIES = f"""
 SELECT 'trigger', t.tgname, jsonb_build_object(
-    'definition', {_digest("replace(pg_get_triggerdef(t.oid), ' ON ' || r.oid::regclass::text || ' ', ' ')")}
+    'definition', {_digest("replace(pg_get_triggerdef(t.oid), ' ON ' || r.oid::regclass::text || ' ', ' ')")},
+    'assigned_columns', CASE WHEN t.tgtype & 7 = 7 THEN (  -- BEFORE INSERT, for each row
+        SELECT jsonb_agg(DISTINCT a.attname)
+        FROM pg_proc p, regexp_matches(p.prosrc, $re${_ASSIGNMENT_PATTERN}$re$, 'gi') target, pg_attribute a
+        WHERE p.oid = t.tgfoid AND a.attrelid = r.oid AND a.attname::text = coalesce(target[1], lower(target[2]))
+    ) END
 )
 FROM pg_trigger t WHERE t.tgrelid = r.oid AND NOT t.tgisinternal AND t.tgenabled IN ('O', 'A')
 UNION ALL
@@ -345,23 +336,31 @@ FROM pg_ts_config c JOIN schemas s ON s.oid = c.cfgnamespace WHERE {_is_user_obj
 """  # nosec B608 # built from constants
 
 _HISTORY_TABLE_ROWS = ", ".join(
-    f"({priority}, {_quote(table.name)}, {_build_array(table.columns)}, {_quote(table.entry)})"
-    for priority, table in enumerate(HISTORY_TABLES)
+    f"({priority}, {_quote(tool.table)}, {_build_array(tool.columns)}, {_quote(tool.entry)}, "
+    f"{_quote(_is_failed(tool))})"
+    for priority, tool in enumerate(MIGRATION_TOOLS)
+    if tool.entry
 )
 # query_to_xml() is the only way to read a table that the same statement finds. Hexadecimal needs no XML escaping.
 # Row-level security hides rows without an error, so it makes a history unreadable.
 _HISTORIES = f"""
-SELECT '{HISTORY_KIND}', ARRAY[r.nspname, r.relname], '', jsonb_build_object('entries', CASE
+SELECT '{HISTORY_KIND}', ARRAY[r.nspname, r.relname], '', CASE
     WHEN has_schema_privilege(r.relnamespace, 'USAGE') AND NOT row_security_active(r.oid)
     AND (SELECT bool_and(has_column_privilege(r.oid, name::text, 'SELECT')) FROM unnest(history.columns) name)
     THEN convert_from(decode(split_part(split_part(query_to_xml(format(
-        $query$SELECT encode(convert_to(coalesce(jsonb_agg(entry), '[]')::text, 'UTF8'), 'hex') AS entries
-        FROM (SELECT concat(%s) AS entry FROM ONLY %I.%I LIMIT {MAX_HISTORY_ENTRIES + 1}) history$query$,
-        history.entry, r.nspname, r.relname
+        $query$SELECT encode(convert_to(jsonb_build_object(
+            'entries', coalesce(jsonb_agg(entry), '[]'),
+            'failed', coalesce(jsonb_agg(entry) FILTER (WHERE is_failed), '[]')
+        )::text, 'UTF8'), 'hex') AS entries
+        FROM (
+            SELECT concat(%s) AS entry, %s AS is_failed FROM ONLY %I.%I LIMIT {MAX_HISTORY_ENTRIES + 1}
+        ) history$query$,
+        history.entry, history.is_failed, r.nspname, r.relname
     ), false, true, '')::text, '<entries>', 2), '</entries>', 1), 'hex'), 'UTF8')::jsonb
-END)
+    ELSE '{{}}'
+END
 FROM relations r, LATERAL (
-    SELECT * FROM (VALUES {_HISTORY_TABLE_ROWS}) known(priority, table_name, columns, entry)
+    SELECT * FROM (VALUES {_HISTORY_TABLE_ROWS}) known(priority, table_name, columns, entry, is_failed)
     WHERE known.table_name = r.relname
     AND known.columns <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = r.oid)
     ORDER BY priority LIMIT 1

@@ -47,6 +47,7 @@ from apps.rollbacks.planning.read_policy import ReadPolicy, find_steps_with_cust
 from apps.rollbacks.planning.redundant_steps import omit_redundant_steps
 from apps.rollbacks.planning.release_identity import add_identity_parameters
 from apps.rollbacks.planning.runner_availability import list_runner_warnings
+from apps.rollbacks.planning.schema_changes import list_pipeline_findings
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     Compatibility,
@@ -159,7 +160,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         reject_drill_playbook(definition, environment)
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
-    findings += schema_verdict.findings
+    findings += schema_verdict.findings + list_pipeline_findings(schema_verdict.changes, steps)
 
     assign_step_approvers(
         definition, steps, environment=environment, incident=proposal_input.incident, production_roles=production_roles

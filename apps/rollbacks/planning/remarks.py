@@ -12,8 +12,9 @@ from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 from apps.rollbacks.stored_types import Finding
+from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
-REMARK_CODES = (UNKNOWN_FINDING_CODE, READ_FINDING_CODE, NEXT_ACTION_FINDING_CODE)
+REMARK_CODES = (UNKNOWN_FINDING_CODE, PIPELINE_CODE, READ_FINDING_CODE, NEXT_ACTION_FINDING_CODE)
 NO_EVIDENCE_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.NO_EVIDENCE}"
 
 

@@ -7,11 +7,16 @@ from datetime import UTC
 
 from apps.approvals.rules.slots import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence
-from apps.rollbacks.planning.plan_types import SchemaChangeSpec
+from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
 from apps.rollbacks.stored_types import Finding
+from rollback_portal.sdk.shared.catalogue.changes import Severity
+from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
 READ_FINDING_CODE = "schema_read"
 MAX_LISTED_NAMES = 3
+PIPELINE_ACTIONS = frozenset(  # they start a pipeline, or push to a branch that has one
+    {"dispatch_workflow", "dispatch_unmarked", "roll_back_environment", "reset_branch", "merge_pull_request"}
+)
 
 
 def format_names(names: Sequence[str]) -> str:
@@ -32,11 +37,12 @@ def describe_changes(changes: Sequence[AssessedChange]) -> str:
 def explain_compatibility(evidence: CatalogueEvidence) -> str:
     """Explain why the current schema is compatible with the target release, with any caveats."""
     sentences = ["The schema has had no breaking change since that release."]
+    changes = [assessed for assessed in evidence.changes if assessed.change.severity != Severity.REMARK]
     # An exemption is a user's statement that a change is harmless.
-    if exempt_names := [assessed.change.name for assessed in evidence.changes if assessed.exemption]:
+    if exempt_names := [assessed.change.name for assessed in changes if assessed.exemption]:
         sentences.append(f"This relies on exemptions for {format_names(exempt_names)}.")
     # The schema is known to be compatible, so any other change only allows a wider range of values.
-    if widened_names := [assessed.change.name for assessed in evidence.changes if not assessed.exemption]:
+    if widened_names := [assessed.change.name for assessed in changes if not assessed.exemption]:
         sentences.append(f"Newer code may have stored values in {format_names(widened_names)} that it cannot read.")
     return " ".join(sentences)
 
@@ -67,6 +73,17 @@ def list_read_findings(evidence: CatalogueEvidence) -> list[Finding]:
     level = "warning" if evidence.failing_database else "ok"
     read_at = evidence.read_at.astimezone(UTC).isoformat()
     return [{"level": level, "code": READ_FINDING_CODE, "text": describe_read_time(evidence), "read_at": read_at}]
+
+
+def list_pipeline_findings(changes: Iterable[AssessedChange], steps: Iterable[StepSpec]) -> list[Finding]:
+    """Warn if a step runs a pipeline in which the migration tool would refuse the present history."""
+    if not any(step["kind"] == "action" and step["action"] in PIPELINE_ACTIONS for step in steps):
+        return []
+    return [
+        {"level": "warning", "code": PIPELINE_CODE, "text": assessed.change.message}
+        for assessed in changes
+        if assessed.change.code == PIPELINE_CODE and not assessed.exemption
+    ]
 
 
 def find_read_time(findings: Iterable[Finding]) -> str | None:

@@ -55,11 +55,15 @@ class CatalogueObject:
 
 @dataclass(frozen=True)
 class MigrationHistory:
-    """The entries of one migration history table. `entries` is None if the table could not be read."""
+    """The entries of one migration history table. `entries` is None if the table could not be read.
+
+    `failed` are the entries that stop the tool. It is None if they were read by a runner that does not report them.
+    """
 
     schema: str
     table: str
     entries: tuple[str, ...] | None
+    failed: tuple[str, ...] | None = ()
 
     @property
     def key(self) -> str:
@@ -98,7 +102,7 @@ class CatalogueSnapshot:
         document = {
             "format": SNAPSHOT_FORMAT,
             "objects": [_serialize_object(self.objects[key]) for key in sorted(self.objects)],
-            "histories": [asdict(history) for history in self.histories],
+            "histories": [_serialize_history(history) for history in self.histories],
         }
         return json.dumps(document, sort_keys=True, separators=(",", ":"))
 
@@ -144,6 +148,13 @@ def _serialize_object(item: CatalogueObject) -> dict[str, object]:
     return record
 
 
+def _serialize_history(history: MigrationHistory) -> dict[str, object]:
+    record = asdict(history)
+    if history.failed == ():  # keeps the fingerprints of snapshots from before this field existed
+        del record["failed"]
+    return record
+
+
 def _parse_object(record: Mapping[str, Any]) -> CatalogueObject:
     path = tuple(record["path"])
     attributes = dict(record["attributes"])
@@ -152,4 +163,5 @@ def _parse_object(record: Mapping[str, Any]) -> CatalogueObject:
 
 def _parse_history(record: Mapping[str, Any]) -> MigrationHistory:
     entries = None if record["entries"] is None else tuple(record["entries"])
-    return MigrationHistory(record["schema"], record["table"], entries)
+    failed = record.get("failed", ())
+    return MigrationHistory(record["schema"], record["table"], entries, None if failed is None else tuple(failed))

@@ -1,4 +1,4 @@
-"""The history tables of common migration tools: whether a migration is applied, and which tools refuse newer ones."""
+"""Checks in the history tables of common migration tools whether a migration is applied."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 
 from psycopg import sql
 
+from rollback_portal.runner.migration_tools import MIGRATION_TOOLS, MigrationTool, find_tool
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.declarations import Check, Parameter
 from rollback_portal.sdk.outcomes import sanitise_text
@@ -19,19 +20,7 @@ from rollback_portal.sdk.results import CheckResult
 QueryRow = Mapping[str, Any]
 QueryFunction = Callable[[str], Sequence[QueryRow]]  # runs a read-only query
 
-MIGRATION_NAME_FORMATS = {  # by history table
-    "schema_migrations": ("{version}", "{name}", "{version}_{name}"),  # Rails, Supabase, golang-migrate and others
-    "_prisma_migrations": ("{migration_name}",),
-    "django_migrations": ("{name}", "{app}.{name}"),
-    "alembic_version": ("{version_num}",),
-    "knex_migrations": ("{name}",),
-    "__drizzle_migrations": ("{created_at}", "{hash}"),
-    "_sqlx_migrations": ("{version}",),
-    "refinery_schema_history": ("{version}", "V{version}__{name}"),
-    "kysely_migration": ("{name}",),
-    "seaql_migrations": ("{version}",),
-    "gorp_migrations": ("{id}",),  # sql-migrate
-}
+MIGRATION_NAME_FORMATS = {tool.table: tool.name_formats for tool in MIGRATION_TOOLS if tool.name_formats}
 SUPABASE_INTERNAL_SCHEMAS = ("auth", "realtime", "_realtime", "_analytics", "storage")  # have their own migrations
 MIGRATION_TABLES_QUERY = sql.SQL(
     "SELECT table_schema, table_name FROM information_schema.tables"
@@ -64,51 +53,26 @@ MIGRATION_REVERTED_CHECK = Check(
 )
 MIGRATION_CHECKS = (MIGRATION_APPLIED_CHECK, MIGRATION_REVERTED_CHECK)
 
+_EXTENSION_RE = re.compile(r"\.(?:js|ts|sql)$")
+
 
 @dataclass(frozen=True)
-class StrictTool:
-    """A migration tool that, with its default settings, fails if the history has an entry that the code lacks."""
+class HistoryRow:
+    """One row of a migration tool's history table."""
 
-    name: str
-    accepts_higher_versions: bool = False
+    tool: MigrationTool
+    values: QueryRow
 
-    def list_refused_entries(self, old_entries: Sequence[str], new_entries: Sequence[str]) -> list[str]:
-        """Return the `new_entries` that would make this migration tool fail after a rollback of the code.
+    @property
+    def is_failed(self) -> bool:
+        """Whether the migration has failed, or has not finished."""
+        return bool(self.tool.failed) and all(self.values[name] == value for name, value in self.tool.failed.items())
 
-        `old_entries` are the migrations that the earlier code knows, and `new_entries` those applied since.
-        """
-        if not self.accepts_higher_versions:
-            return list(new_entries)
-        # The tool tolerates unknown versions above the latest one that it knows, but not those below.
-        latest_known_version = max(map(_parse_version, old_entries), default=[])
-        return [entry for entry in new_entries if _parse_version(entry) <= latest_known_version]
-
-
-STRICT_TOOLS = {  # by history table; `HISTORY_TABLES` in the catalogue query reads their entries
-    "alembic_version": StrictTool("Alembic"),
-    "_sqlx_migrations": StrictTool("sqlx"),
-    "refinery_schema_history": StrictTool("refinery"),
-    "knex_migrations": StrictTool("Knex"),
-    "kysely_migration": StrictTool("Kysely"),
-    "seaql_migrations": StrictTool("SeaORM"),
-    "gorp_migrations": StrictTool("sql-migrate"),
-    "flyway_schema_history": StrictTool("Flyway", accepts_higher_versions=True),
-}
-GOLANG_MIGRATE = StrictTool("golang-migrate")
-_VERSION_RE = re.compile(r"[0-9]{1,30}(?:\.[0-9]{1,30})*")
-
-
-def find_strict_tool(table: str, *, has_dirty_column: bool) -> StrictTool | None:
-    """Return the tool that owns a history table, if it is one that refuses to run with unknown migrations."""
-    # Rails uses the same table name as golang-migrate, but has no `dirty` column.
-    if table == "schema_migrations" and has_dirty_column:
-        return GOLANG_MIGRATE
-    return STRICT_TOOLS.get(table)
-
-
-def _parse_version(entry: str) -> list[int]:
-    """Return the numbers of a dotted version. An entry without one, such as a repeatable migration, sorts first."""
-    return [int(number) for number in entry.split(".")] if _VERSION_RE.fullmatch(entry) else []
+    def has_name(self, migration: str) -> bool:
+        """Return whether the row is about this migration."""
+        columns = defaultdict(str, {name: value for name, value in self.values.items() if value is not None})
+        names = (name_format.format_map(columns) for name_format in self.tool.name_formats)
+        return any(_is_same_migration(name, migration) for name in names if name)
 
 
 def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, object]) -> CheckResult:
@@ -128,6 +92,10 @@ def run_migration_check(run_query: QueryFunction, check_name: str, params: Mappi
 
     table_names = ", ".join(f"{schema}.{table}" for schema, table in tables)
     migration = sanitise_text(migration_name)
+    row = _find_row(_parse_rows(history_rows), migration_name)
+    if row and row.is_failed:  # it may be partly applied, so it is not reverted either
+        message = f"{migration} has failed or not finished according to {table_names}. {row.tool.resolution}"
+        return CheckResult.from_message(False, message, as_of=datetime.now(UTC))
     if is_applied is None:
         return unknown_result(
             f"Could not determine whether {migration} was reverted: {table_names} stores only the head "
@@ -145,42 +113,38 @@ def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision
 
     `head_revision`, for Alembic only, is the latest revision that the caller expects once the migration is reverted.
     """
-    records = [(str(row["found_in"]), row["held"]) for row in rows]  # (history table name, one of its rows as JSON)
-    if any(_row_matches(table, record, migration) for table, record in records):
+    history = _parse_rows(rows)
+    if row := _find_row(history, migration):
+        return not row.is_failed and not row.tool.is_reverted(row.values)
+    # golang-migrate stores only the latest version, so every lower one is applied.
+    number, _, _ = migration.partition("_")
+    latest_versions = [str(row.values["version"]) for row in history if "dirty" in row.tool.columns]
+    if number.isdecimal() and any(version.isdecimal() and int(version) > int(number) for version in latest_versions):
         return True
-    alembic_heads = {str(record.get("version_num")) for table, record in records if table == "alembic_version"}
+    alembic_heads = {str(row.values["version_num"]) for row in history if row.tool.table == "alembic_version"}
     # Alembic stores only its latest revision, so a migration that is not listed may still be applied.
     if alembic_heads and head_revision not in alembic_heads:
         return None
     return False
 
 
-def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
-    """Return whether one row of a migration history table shows that `migration` is applied."""
-    if record.get("rolled_back_at"):  # Prisma keeps rolled-back rows
-        return False
-    if record.get("success") is False:  # sqlx keeps failed rows
-        return False
-    if "dirty" in record:  # golang-migrate, which stores only the latest version
-        latest_version = str(record.get("version"))
-        migration_number, _, _ = migration.partition("_")
-        if latest_version.isdigit() and migration_number.isdigit():
-            return int(latest_version) >= int(migration_number)
+def _parse_rows(rows: Sequence[QueryRow]) -> list[HistoryRow]:
+    tools = (find_tool(str(row["found_in"]), row["held"].__contains__) for row in rows)
+    return [HistoryRow(tool, row["held"]) for tool, row in zip(tools, rows, strict=True) if tool]
 
-    # Each tool's formats build the migration's name from its columns, as in "{app}.{name}" for Django.
-    columns = defaultdict(str, record)  # a missing column formats as an empty string
-    for name_format in MIGRATION_NAME_FORMATS[table]:
-        name = name_format.format_map(columns)
-        name_without_extension = name.removesuffix(".js").removesuffix(".ts")
-        if name and _is_same_migration(name_without_extension, migration):
-            return True
-    return False
+
+def _find_row(history: Sequence[HistoryRow], migration: str) -> HistoryRow | None:
+    """Return the latest row about the migration. Some tools add a row for each attempt and each reversal."""
+    matches = [row for row in history if row.has_name(migration)]
+    # The padding makes numbers sort as text. Rows from different tools' tables are in no particular order.
+    return max(matches, key=lambda row: str(row.values.get(row.tool.order_column)).zfill(20), default=None)
 
 
 def _is_same_migration(name: str, requested: str) -> bool:
-    """Compare two migration names. Either may be just the numeric prefix."""
+    """Compare two migration names. Either may be just the numeric prefix, or have a file extension."""
+    name, requested = _EXTENSION_RE.sub("", name), _EXTENSION_RE.sub("", requested)
     if name.isdigit() or requested.isdigit():
-        return name.partition("_")[0] == requested.partition("_")[0]
+        return name.partition("_")[0].lstrip("0") == requested.partition("_")[0].lstrip("0")
     return name == requested
 
 

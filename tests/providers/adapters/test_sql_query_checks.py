@@ -117,10 +117,17 @@ def test_volatile_functions_are_rejected_at_run_time(sql: Provider, access: Conn
         ("schema_migrations (version text)", "('20250118')", "20250118_split_view", "20250119"),
         ("schema_migrations (version bigint, dirty bool)", "(7, false)", "000007_carts", "000008_notes"),
         (
-            "_prisma_migrations (migration_name text, rolled_back_at date)",
-            "('1_a', null), ('2_b', now())",
+            "_prisma_migrations (migration_name text, finished_at date, rolled_back_at date)",
+            "('1_a', now(), null), ('2_b', null, now())",
             "1_a",
             "2_b",
+        ),
+        (
+            "flyway_schema_history (installed_rank int, version text, script text, type text, success bool)",
+            "(8, '1.1', 'V1_1__a.sql', 'SQL', true), (9, '2', 'V2__b.sql', 'SQL', true), "
+            "(10, '2', 'U2__b.sql', 'UNDO_SQL', true)",
+            "V1_1__a",
+            "2",
         ),
         ("django_migrations (app text, name text)", "('shop', '0003_carts')", "shop.0003_carts", "bills.0003_carts"),
         ("knex_migrations (name text)", "('20250118_carts.js')", "20250118_carts", "20250119_notes"),

@@ -1,6 +1,7 @@
 """An independent judge: apply a migration to Postgres, run the old statements, and compare with the verdict."""
 
 import os
+from contextlib import nullcontext
 
 import psycopg
 import pytest
@@ -95,3 +96,65 @@ def test_foreign_keys_follow_a_table_that_is_renamed_behind_a_view(connection):
     connection.execute("CREATE TABLE redemptions (coupon_id integer REFERENCES coupons ON DELETE CASCADE)")
     (change,) = compare_after(connection, "ALTER TABLE coupons RENAME TO offers; CREATE VIEW coupons AS TABLE offers")
     assert (change.code, change.severity) == ("table_renamed", Severity.COMPATIBLE)
+
+
+@pytest.mark.parametrize(
+    ("definition", "is_filled"),
+    [
+        ("integer DEFAULT 0", True),
+        ("serial", True),
+        ("integer GENERATED ALWAYS AS IDENTITY", True),
+        ("unit_count", True),
+        ("integer GENERATED ALWAYS AS (id * 2 + 1) STORED", True),
+        ("text GENERATED ALWAYS AS (lower(name) || '-' || coalesce(note, '')) STORED", True),
+        ("tsvector GENERATED ALWAYS AS (setweight(to_tsvector('english', name), 'A')) STORED", True),
+        ("text GENERATED ALWAYS AS (name || note) STORED", False),
+        ("text GENERATED ALWAYS AS (name || NULL) STORED", False),
+        ("text GENERATED ALWAYS AS (nullif(name, 'a')) STORED", False),
+        ("text GENERATED ALWAYS AS (details ->> 'name') STORED", False),
+        ("text GENERATED ALWAYS AS (labels[2]) STORED", False),
+        ("integer GENERATED ALWAYS AS (lower(period)) STORED", False),
+    ],
+)
+def test_required_column_breaks_inserts_unless_the_database_fills_it(connection, definition, is_filled):
+    connection.execute(
+        "CREATE DOMAIN unit_count AS integer DEFAULT 1; CREATE TABLE items (id int NOT NULL, name text NOT NULL, "
+        "details jsonb NOT NULL, labels text[] NOT NULL, period int4range NOT NULL, note text)"
+    )
+    changes = compare_after(connection, f"ALTER TABLE items ADD extra {definition} NOT NULL")
+    assert (not list_breaking(changes)) is is_filled
+    with nullcontext() if is_filled else pytest.raises(psycopg.errors.NotNullViolation):
+        connection.execute("INSERT INTO items VALUES (1, 'a', '{}', '{}', 'empty')")
+
+
+@pytest.mark.parametrize(
+    ("timing", "statement", "code"),
+    [
+        ("BEFORE INSERT", "IF NEW.code IS NULL THEN new.CODE = 1; END IF", "assigned_column_added"),
+        ("BEFORE INSERT OR UPDATE", 'NEW."code" := 1', "assigned_column_added"),
+        ("BEFORE INSERT", "IF NEW.code = 1 THEN NULL; END IF", "required_column_added"),
+        ("BEFORE UPDATE", "NEW.code := 1", "required_column_added"),
+        ("AFTER INSERT", "NEW.code := 1", "required_column_added"),
+    ],
+)
+def test_column_that_a_trigger_assigns_leaves_the_risk_with_the_trigger(connection, timing, statement, code):
+    connection.execute("CREATE TABLE items (id int)")
+    changes = compare_after(
+        connection,
+        "ALTER TABLE items ADD code int NOT NULL;"
+        f"CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN {statement}; RETURN NEW; END';"
+        f"CREATE TRIGGER fill {timing} ON items FOR EACH ROW EXECUTE FUNCTION fill()",
+    )
+    assert {change.code for change in changes} == {code, "trigger_added", "function_added"}
+
+
+@pytest.mark.parametrize(
+    ("setup", "maintenance"),
+    [
+        ("CREATE SCHEMA neon_auth; CREATE TABLE neon_auth.users (name text)", "ALTER TABLE neon_auth.users DROP name"),
+        ("CREATE EXTENSION citext VERSION '1.4'", "ALTER EXTENSION citext UPDATE"),
+    ],
+)
+def test_platform_maintenance_is_a_remark(connection, setup, maintenance):
+    connection.execute(setup)
+    assert [change.severity for change in compare_after(connection, maintenance)] == [Severity.REMARK]

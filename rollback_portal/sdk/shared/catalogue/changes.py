@@ -32,6 +32,7 @@ class Severity(StrEnum):
     MAY_BREAK = "may_break"  # old code fails if it uses the object
     UNKNOWN = "unknown"  # the evidence could not be read, such as a migration history table
     DATA_DEPENDENT = "data_dependent"  # old statements work, but may meet data that old code does not expect
+    REMARK = "remark"  # not expected to affect old code, but worth showing, such as a platform's maintenance
     COMPATIBLE = "compatible"
 
 

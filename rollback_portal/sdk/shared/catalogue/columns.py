@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
 
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject
 from rollback_portal.sdk.shared.catalogue import expressions
@@ -22,6 +22,7 @@ Domains = Mapping[str, CatalogueObject]  # by the name that columns use for thei
 
 WIDER_TYPES = {"smallint": ("integer", "bigint"), "integer": ("bigint",), "real": ("double precision",)}
 TEXT_TYPES = ("character varying", "text")
+SCALAR_TYPES = ("text", "character", "smallint", "integer", "bigint", "numeric", "real", "double", "boolean")
 MAX_DOMAIN_DEPTH = 20
 _TYPE_MODIFIER_RE = re.compile(r"\(([0-9]{1,9})(?:,(-?[0-9]{1,9}))?\)")
 
@@ -77,14 +78,27 @@ def has_automatic_value(column: CatalogueObject, domains: Domains) -> bool:
     return any(domain.attributes.get("default") for domain in _iter_domains(column, domains))
 
 
-def classify_new_column(column: CatalogueObject, domains: Domains) -> SchemaChange:
-    """Return the change for a column that was added to an existing table."""
-    generation_expression = column.attributes.get("generated")
-    if generation_expression:
-        if _rejects_null(column, domains) or expressions.can_raise(generation_expression):
+def classify_new_column(
+    column: CatalogueObject, domains: Domains, table_parts: Collection[CatalogueObject] = ()
+) -> SchemaChange:
+    """Return the change for a column that was added to an existing table, whose parts include its triggers."""
+    rejects_null = _rejects_null(column, domains)
+    if expression := column.attributes.get("generated"):
+        required_columns = {  # lower() and upper() of a range that is empty or unbounded are NULL
+            part.path[-1]
+            for part in table_parts
+            if part.attributes.get("not_null") and part.attributes.get("type", "").startswith(SCALAR_TYPES)
+        }
+        nullable_column = replace(column, attributes={"type": column.attributes.get("type")})
+        may_store_null = rejects_null and expressions.can_be_null(expression, required_columns)
+        if may_store_null or _rejects_null(nullable_column, domains) or expressions.can_raise(expression):
             return build_insert_failure(column, "generated_column_added", "is new, and computing it can reject a row")
-    elif _rejects_null(column, domains) and not has_automatic_value(column, domains):
-        return build_insert_failure(column, "required_column_added", "is new, required and has no default")
+    elif rejects_null and not has_automatic_value(column, domains):
+        if not any(column.path[-1] in part.attributes.get("assigned_columns", ()) for part in table_parts):
+            return build_insert_failure(column, "required_column_added", "is new, required and has no default")
+        # The trigger or its function has changed too, which is reported as a possible break.
+        predicate = "is new and required. A trigger assigns it, but it is unknown whether it does so for every row"
+        return build_change(column, "assigned_column_added", Severity.REMARK, predicate)
     return build_addition(column)
 
 

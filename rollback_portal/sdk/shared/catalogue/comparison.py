@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot, format_path
 from rollback_portal.sdk.shared.catalogue.changes import (
@@ -22,6 +23,8 @@ from rollback_portal.sdk.shared.catalogue.table_changes import compare_tables
 
 SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 TABLE_KINDS = TABLE_PART_KINDS | {"table"}
+# Unlike the schemas that the query omits, these are in stored snapshots, and applications may query them.
+PLATFORM_SCHEMAS = frozenset({"neon_auth", "supabase_migrations", "aiven_extras", "google_vacuum_mgmt"})
 MAX_FUNCTION_ARGUMENTS = 100  # Postgres's own limit
 
 
@@ -38,7 +41,18 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
         *_classify_new_objects(target, present),
         *compare_histories(target, present),
     ]
+    changes = [_excuse_platform_change(change, target, present) for change in changes]
     return sorted(changes, key=lambda change: (SEVERITY_RANKS[change.severity], change.key, change.code))
+
+
+def _excuse_platform_change(
+    change: SchemaChange, target: CatalogueSnapshot, present: CatalogueSnapshot
+) -> SchemaChange:
+    """Turn a change in a schema that the database's platform maintains into a remark."""
+    item = target.objects.get(change.key) or present.objects.get(change.key)
+    if item is None or item.path[0] not in PLATFORM_SCHEMAS or change.severity is Severity.COMPATIBLE:
+        return change
+    return replace(change, severity=Severity.REMARK, message=f"{change.message} The platform maintains that schema.")
 
 
 def _compare_existing_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
@@ -135,7 +149,16 @@ def _compare_functions(old: CatalogueObject, new: CatalogueObject) -> Iterator[S
         yield build_change(old, "function_result_changed", Severity.MAY_BREAK, "has a different result type")
 
 
+def _compare_extensions(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+    old_version, new_version = (format_values([str(item.attributes.get("version"))]) for item in (old, new))
+    if old_version != new_version:
+        predicate = f"was updated from {old_version} to {new_version}. Its own objects are not compared"
+        yield build_change(old, "extension_updated", Severity.REMARK, predicate)
+    yield from compare_remaining(old, new, handled=("version",))
+
+
 COMPARATORS = {
+    "extension": _compare_extensions,
     "enum": _compare_enums,
     "domain": compare_domains,
     "sequence": _compare_sequences,

@@ -29,6 +29,13 @@ _FALLIBLE_OPERATION_RE = re.compile(r"\)::(?!text\b)| [/%] ")
 _NULL_ALTERNATIVE_RE = re.compile(rf"\(\(({IDENTIFIER}|VALUE) IS NULL\) OR ")
 _INTEGER_COMPARISON_RE = re.compile(rf"\({IDENTIFIER} ([<>=]{{1,2}}) ([0-9]{{1,18}})\)")
 _TEXT_CASTS_RE = re.compile(r"::(?:text|character varying)(?:\[\])?|[()]")
+_COALESCE_RE = re.compile(rf"COALESCE\({IDENTIFIER}, (?:{STRING}(?:::[a-z ]++)?|[0-9]++)\)")
+# Constants, casts, and the operators and functions that return NULL only for a NULL argument.
+_NULL_FREE_RE = re.compile(
+    rf"""{STRING}|::(?:"char"|[a-z]++(?: [a-z]++)*+)|\b[0-9][0-9.]*+| (?:[-+*=<>]|<>|<=|>=|\|\|) |"""
+    rf"\b(?:{'|'.join(sorted(INFALLIBLE_FUNCTIONS))})\("
+)
+_OPERAND_RE = re.compile(rf"{IDENTIFIER}|[^(), ]")
 _VALUE_LIST_RE = re.compile(r"(?:_|[a-z_][a-z0-9_]*+|VALUE) = ANY ARRAY\[_(?:, _)*+\]")
 
 
@@ -63,6 +70,12 @@ def can_raise(expression: str) -> bool:
     if any(name not in INFALLIBLE_FUNCTIONS for name in called_functions):
         return True
     return _FALLIBLE_OPERATION_RE.search(unquoted_text) is not None
+
+
+def can_be_null(expression: str, required_columns: Collection[str]) -> bool:
+    """Return whether an SQL expression may be NULL for a row in which none of `required_columns` is."""
+    operands = _OPERAND_RE.findall(_NULL_FREE_RE.sub(" ", _COALESCE_RE.sub("0", expression)))
+    return not all(unquote(operand) in required_columns for operand in operands)
 
 
 def parse_value_list(expression: str) -> frozenset[str] | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 
 from rollback_portal.runner.catalogue_query import (
     CATALOGUE_QUERY,
@@ -16,6 +17,7 @@ from rollback_portal.runner.catalogue_query import (
     READ_TIMEOUT_SECONDS,
     SETTINGS_STATEMENTS,
 )
+from rollback_portal.runner.migration_tools import MIGRATION_TOOLS
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot, MigrationHistory
 from rollback_portal.sdk.contract import ProviderError
 
@@ -37,7 +39,7 @@ ATTRIBUTE_TYPES: dict[str, type] = {
     **dict.fromkeys(("on_delete", "on_update"), str),
     **dict.fromkeys(("minimum", "maximum", "min_arguments", "max_arguments"), int),
     **dict.fromkeys(("columns", "used_columns", "references", "referenced_columns", "owned_by"), list),
-    **dict.fromkeys(("grants", "labels", "checks", "entries"), list),
+    **dict.fromkeys(("grants", "labels", "checks", "entries", "failed", "assigned_columns"), list),
 }
 
 
@@ -98,4 +100,8 @@ def _build_history(item: CatalogueObject) -> MigrationHistory:
     entries = item.attributes.get("entries")
     if entries is None or len(entries) > MAX_HISTORY_ENTRIES:
         return MigrationHistory(schema, table, entries=None)  # unreadable, or truncated by the query
-    return MigrationHistory(schema, table, tuple(sorted(set(entries))))
+    history = MigrationHistory(schema, table, tuple(sorted(set(entries))))
+    if "failed" in item.attributes:
+        return replace(history, failed=tuple(sorted(set(item.attributes["failed"]))))
+    can_fail = any(tool.failed for tool in MIGRATION_TOOLS if tool.table == table)
+    return replace(history, failed=None) if can_fail else history  # read by an older runner

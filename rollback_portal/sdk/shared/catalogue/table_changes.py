@@ -136,7 +136,7 @@ def _compare_columns(old: Table, new: Table, context: SchemaContext) -> Iterator
         if new.form in ("view", "materialized view"):  # a view's column has no constraints of its own
             yield build_addition(column)
         else:
-            yield columns.classify_new_column(column, context.domains)
+            yield columns.classify_new_column(column, context.domains, new.parts.values())
 
 
 def _compare_behaviour(old: Table, new: Table, kind: str) -> Iterator[SchemaChange]:
@@ -145,7 +145,7 @@ def _compare_behaviour(old: Table, new: Table, kind: str) -> Iterator[SchemaChan
     new_parts = new.get_parts(kind)
     for name, part in old_parts.items():
         if name in new_parts:
-            yield from compare_remaining(part, new_parts[name])
+            yield from compare_remaining(part, new_parts[name], handled=("assigned_columns",))
         else:
             yield build_change(part, f"{kind}_removed", Severity.MAY_BREAK, "no longer applies")
     for name, part in new_parts.items():
