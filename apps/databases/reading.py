@@ -98,7 +98,7 @@ def read_due() -> int:
     pool = ReadPool()
     while True:
         # Queue reads for new releases, edits and errors. `run_phases` logs an error instead of raising it.
-        run_phases(schedule.queue_changed, schedule.queue_after_errors)
+        run_phases(schedule.queue_changed)
         has_started = pool.start_next()
         if has_started:
             continue

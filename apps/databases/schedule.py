@@ -136,11 +136,6 @@ def get_sources_with_new_errors() -> QuerySet[SchemaSource]:
     return idle.filter(Exists(failed_samples), read_at__lt=Now() - MIN_ERROR_READ_INTERVAL)
 
 
-def queue_after_errors() -> None:
-    """Queue a read of each database that may be the cause of a verification's errors."""
-    get_sources_with_new_errors().update(next_read_at=Now())
-
-
 def get_busy_runner_ids() -> QuerySet[Any, Any]:
     """Return the runners through which no further read may start."""
     in_progress = SchemaSource.objects.filter(claimed_until__gt=Now(), connection__runner__isnull=False)
@@ -149,8 +144,10 @@ def get_busy_runner_ids() -> QuerySet[Any, Any]:
 
 
 def queue_changed() -> None:
-    """Queue a read of each connection that is new or changed, or whose environment has a new live deployment."""
-    process_each(Connection.objects.filter(pk__in=get_changed_bindings().values("connection")), _queue)
+    """Queue a read of each connection that is new or changed, or whose environment has a new release or errors."""
+    is_changed = Q(pk__in=get_changed_bindings().values("connection"))
+    has_new_errors = Q(pk__in=get_sources_with_new_errors().values("connection"))
+    process_each(Connection.objects.filter(is_changed | has_new_errors), _queue)
 
 
 @transaction.atomic
