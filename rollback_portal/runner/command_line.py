@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import argparse
+import json
 import logging
 import os
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.runner import access, local_commands
+from rollback_portal.runner.compose_target import ComposeTarget
 from rollback_portal.runner.configuration import Configuration, load_configuration
 from rollback_portal.runner.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
 from rollback_portal.runner.installer import commands as installer_commands
@@ -26,7 +30,7 @@ from rollback_portal.runner.protocol import STANDARD_INSTALLATION, JobKind
 from rollback_portal.runner.service import ExitCode, RunnerService, describe_runner
 from rollback_portal.runner.service_user import limit_file_access
 from rollback_portal.runner.state import Identity, StateError, load_identity, lock_state_directory, save_identity
-from rollback_portal.runner.targets import ConfigurationError
+from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
 
 logger = logging.getLogger(__name__)
 
@@ -89,6 +93,7 @@ def _build_parser() -> argparse.ArgumentParser:
         if name == "check":
             add("--config-only", action="store_true", help="do not test access, as on another machine")
             add("--writable", action="append", default=[], metavar="DIR", help="also test write access here")
+            add("--propose-roles", action="store_true", help=argparse.SUPPRESS)  # for “install”
         else:
             add("--url", default=os.environ.get("PORTAL_URL"), help="the portal to enrol with (default: PORTAL_URL)")
             add("--token-file", type=Path, metavar="FILE", help=f"the enrolment token (default: {TOKEN_VARIABLE})")
@@ -132,6 +137,9 @@ def _check(options: argparse.Namespace) -> ExitCode:
     if not options.config_only and installer_commands.is_installed_service(options):
         return installer_commands.check_installed_service(options.writable)
     configuration = _load_configuration(options.config)
+    if options.propose_roles:
+        print(json.dumps(_propose_roles(configuration)))
+        return ExitCode.OK
     print(f"{options.config} is valid.")
     for (kind, name), target in configuration.targets.items():
         title = target.describe().get("title", "")
@@ -167,21 +175,35 @@ def _check_writable(configuration: Configuration, directory: str) -> list[str]:
 def _list_access_problems(configuration: Configuration, state_directory: Path) -> list[str]:
     """Return a message for each access problem of the state directory and the targets."""
     messages = [problem.message for problem in access.list_state_problems(state_directory)]
-    masker = Masker(configuration.list_secrets())
     for (kind, name), target in configuration.targets.items():
-        # Use a temporary state directory, so that a check as root leaves no file that the runner cannot use.
-        with tempfile.TemporaryDirectory() as directory, limit_file_access(kind):
-            context = RunningJob(
-                state_directory=Path(directory),
-                masker=masker,
-                output=JobOutput(),
-                get_stop_reason=lambda: "",
-                started_at=time.monotonic(),
-                timeout_seconds=access.CHECK_TIMEOUT_SECONDS,
-            )
+        with _open_check_context(configuration, kind) as context:
             for problem in access.list_target_problems(target, context):
                 messages.append(f"[{kind}.{name}] {problem.message}")
     return messages
+
+
+def _propose_roles(configuration: Configuration) -> dict[str, dict[str, object]]:
+    """Return the unconfirmed services' classifications, by table. A project that cannot be read is left out."""
+    proposals: dict[str, dict[str, object]] = {}
+    for (kind, name), target in configuration.targets.items():
+        if isinstance(target, ComposeTarget):
+            with _open_check_context(configuration, kind) as context, suppress(JobRejectedError):
+                proposals[f"{kind}.{name}"] = target.propose_roles(context)
+    return proposals
+
+
+@contextmanager
+def _open_check_context(configuration: Configuration, kind: JobKind) -> Iterator[RunningJob]:
+    # Use a temporary state directory, so that a check as root leaves no file that the runner cannot use.
+    with tempfile.TemporaryDirectory() as directory, limit_file_access(kind):
+        yield RunningJob(
+            state_directory=Path(directory),
+            masker=Masker(configuration.list_secrets()),
+            output=JobOutput(),
+            get_stop_reason=lambda: "",
+            started_at=time.monotonic(),
+            timeout_seconds=access.CHECK_TIMEOUT_SECONDS,
+        )
 
 
 def _load_configuration(path: Path) -> Configuration:

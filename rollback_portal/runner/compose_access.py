@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from rollback_portal.runner.access import AccessKind, AccessProblem, get_directory_problem, get_user_name
 from rollback_portal.runner.compose_edits import Hold
 from rollback_portal.runner.compose_files import is_writable, require_writable
-from rollback_portal.runner.compose_history import History, Release, get_main_image
+from rollback_portal.runner.compose_history import History, Release
 from rollback_portal.runner.compose_images import Image, ImageName
 from rollback_portal.runner.compose_project import Project
 from rollback_portal.runner.compose_rollback import Rollback
@@ -53,7 +53,8 @@ def _dry_run_rollback(project: Project, local_images: Mapping[str, str]) -> None
         return
 
     images = history.describe_container_images(container_by_service)
-    earlier_images = {service: _build_earlier_image(images[service]) for service in _select_application(state, images)}
+    services = _select_application(state, images, history.choose_main_image(images))
+    earlier_images = {service: _build_earlier_image(images[service]) for service in services}
     release = Release(
         reference=EARLIER_VERSION,
         version="an earlier release",
@@ -76,9 +77,8 @@ def _index_image_ids(images: Iterable[Image]) -> dict[str, str]:
     return ids_by_reference
 
 
-def _select_application(state: ProjectState, images: Mapping[str, Image]) -> list[str]:
+def _select_application(state: ProjectState, images: Mapping[str, Image], main_image: Image) -> list[str]:
     """Return the services that change with each release, unlike a proxy or another third-party image."""
-    main_image = get_main_image(images)
     main_name = ImageName.parse(main_image.name)
     services = []
     for service, image in images.items():

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from rollback_portal.runner.compose_configuration import MAX_DEPLOYMENT_DURATION, ConfigurationStore
 from rollback_portal.runner.compose_files import read_file, write_file
 from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
-from rollback_portal.runner.compose_project import Container, Project, describe_failure, has_succeeded
+from rollback_portal.runner.compose_project import Container, Project, Role, describe_failure, has_succeeded
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.service_user import suspend_file_access
 from rollback_portal.runner.targets import JobRejectedError
@@ -46,6 +46,11 @@ class Release:
         """The image ID of each service."""
         return {service: image.id for service, image in self.images.items()}
 
+    @property
+    def main_image(self) -> Image:
+        """The image that the release is named after."""
+        return max(self.images.values(), key=lambda image: (self.version.startswith(image.version), image.created_at))
+
 
 class Switch(NamedTuple):
     """A rollback whose result has not been recorded yet."""
@@ -59,13 +64,6 @@ def compute_reference(image_ids: Mapping[str, str]) -> str:
     canonical_json = json.dumps(sorted(image_ids.items()))
     digest = hashlib.sha256(canonical_json.encode()).hexdigest()
     return f"release-{digest[:12]}"
-
-
-def get_main_image(images: Mapping[str, Image]) -> Image:
-    """Return the image that names a release: the newest one that is not a reverse proxy."""
-    application_images = [image for image in images.values() if not ImageName.parse(image.name).is_proxy]
-    candidates = application_images or list(images.values())
-    return max(candidates, key=lambda image: image.created_at)
 
 
 class History:
@@ -89,6 +87,34 @@ class History:
         except (ValueError, KeyError, TypeError):
             raise JobRejectedError(f"{self.path} is damaged. Restore it, or delete it to start again.") from None
         self.configurations = ConfigurationStore(project)
+        self._excluded_images: dict[str, dict[str, Image]] = {}
+        for release in list(self.releases.values()):
+            self._exclude_other_roles(release)
+
+    def _exclude_other_roles(self, release: Release) -> None:
+        """Hide the services that are no longer classified as the application. They are saved, in case that changes."""
+        roles = {service: self.project.roles.get(service, Role.APPLICATION) for service in release.images}
+        images = {service: image for service, image in release.images.items() if roles[service] is Role.APPLICATION}
+        if images and images != release.images:
+            self._excluded_images[release.reference] = {
+                service: image for service, image in release.images.items() if service not in images
+            }
+            never_healthy = release.never_healthy and Role.JOB not in roles.values()  # its exit counted as a fault
+            self.releases[release.reference] = replace(release, images=images, never_healthy=never_healthy)
+
+    def choose_main_image(self, images: Mapping[str, Image], ignoring: Release | None = None) -> Image:
+        """Return the image to name a release after: the newest with a new version tag, or else the newest.
+
+        A proxy's image is the last resort. The version of the release `ignoring` counts as new.
+        """
+        versions = {release.version for release in self.releases.values() if release is not ignoring}
+
+        def rank(service: str) -> tuple[bool, bool, str]:
+            image = images[service]
+            has_new_version = ImageName.parse(image.name).has_version_tag and image.version not in versions
+            return service not in self.project.proxies, has_new_version, image.created_at
+
+        return images[max(images, key=rank)]
 
     def list_releases(self) -> list[Release]:
         """Return the releases, newest first."""
@@ -194,20 +220,30 @@ class History:
         `has_served` is True if it was seen healthy, None if not yet, and False if it was blocked from deploying.
         """
         reference = compute_reference({service: image.id for service, image in images.items()})
-        main_image = get_main_image(images)
         was_blocked = has_served is False
         if not was_blocked:
             # A poll in the middle of this deployment may have recorded a mix of old and new images as a release.
             self._drop_intermediate_release(images, created_at)
         if reference in self.releases:
             return self.releases[reference]
+        if original := self._find_same_content(images):
+            self.add_alias({service: image.id for service, image in images.items()}, original.reference)
+            return original
 
-        version = main_image.version or reference
+        version = self.choose_main_image(images).version or reference
         if any(release.version == version for release in self.releases.values()):
             unique_suffix = reference[-6:]
             version = f"{version}+{unique_suffix}"
         self.releases[reference] = Release(reference, version, created_at, images, has_served)
         return self.releases[reference]
+
+    def _find_same_content(self, images: Mapping[str, Image]) -> Release | None:
+        """Return the release of which these images are an unchanged rebuild."""
+        content = {service: image.content_hash or image.id for service, image in images.items()}
+        for release in self.list_releases():
+            if content == {service: image.content_hash or image.id for service, image in release.images.items()}:
+                return release
+        return None
 
     def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
         """Delete the latest release if it was recorded halfway through the deployment of `images`.
@@ -219,8 +255,8 @@ class History:
         latest = self.list_releases()[0]
         age = datetime.fromisoformat(created_at) - datetime.fromisoformat(latest.created_at)
         is_recent = timedelta(0) < age < MAX_DEPLOYMENT_DURATION
-        has_same_services = latest.images.keys() == images.keys()
-        is_same_deployment = has_same_services and get_main_image(latest.images) == get_main_image(images)
+        has_same_main_image = self.choose_main_image(images, ignoring=latest) == latest.main_image
+        is_same_deployment = has_same_main_image and latest.images.keys() <= images.keys()
         is_configuration_change = len(self.list_matches(latest.image_ids)) > 1
         if is_recent and is_same_deployment and not is_configuration_change:
             del self.releases[latest.reference]
@@ -245,8 +281,7 @@ class History:
 
         `local_images` maps the names of the server's images to their IDs.
         """
-        main_image = get_main_image(current.images)
-        main_name = ImageName.parse(main_image.name)
+        main_name = ImageName.parse(current.main_image.name)
         # Services that share the main image or its version tag are released together.
         repository_by_service = {}
         other_repositories = set()  # of services that are versioned independently
@@ -255,7 +290,7 @@ class History:
             shares_version = name.tag == main_name.tag and name.has_version_tag
             if name == main_name or shares_version:
                 repository_by_service[service] = name.repository
-            else:
+            elif service not in self.project.proxies:
                 other_repositories.add(name.repository)
         if _has_other_versions(other_repositories, current, local_images):
             return  # it is unknown which version of the other services belongs to an older release
@@ -276,10 +311,10 @@ class History:
                 names_by_id[local_images[name]] = name
         images_by_id = self.describe_images(names_by_id)
 
-        current_created_at = get_main_image(current.images).created_at
+        current_created_at = current.main_image.created_at
         for candidate in candidates:
             images = {service: images_by_id[local_images[name]] for service, name in candidate.items()}
-            created_at = get_main_image(images).created_at
+            created_at = self.choose_main_image(images).created_at
             if created_at and created_at < current_created_at:
                 release_images = {**current.images, **images}  # other services keep their current image
                 self.add(release_images, created_at, has_served=None)  # unknown whether it ever ran
@@ -328,7 +363,7 @@ class History:
         # Changes of configuration do not push out older images.
         references_in_use.update(release.reference for release in self._list_distinct_builds()[:MAX_RELEASES])
         releases = [
-            asdict(release)
+            asdict(replace(release, images={**self._excluded_images.get(release.reference, {}), **release.images}))
             for position, release in enumerate(self.list_releases())
             if position < MAX_RELEASES or release.reference in references_in_use
         ]
@@ -356,10 +391,10 @@ def _parse_release(values: dict[str, Any]) -> Release:
 def _has_other_versions(repositories: set[str], current: Release, local_images: Mapping[str, str]) -> bool:
     """Return whether the server has a tagged image from these repositories that the `current` release does not use.
 
-    Reverse proxy images are ignored. `local_images` maps image names to IDs.
+    `local_images` maps image names to IDs.
     """
     for name in map(ImageName.parse, local_images):
-        if not name.tag or name.is_proxy:
+        if not name.tag:
             continue
         if name.repository in repositories and local_images[name.key] not in current.image_ids.values():
             return True

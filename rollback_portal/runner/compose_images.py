@@ -1,17 +1,10 @@
-"""Container image names, and what they indicate about a Compose service."""
+"""Container images and their names."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
 
-DATA_STORE_PATTERN = re.compile(
-    r"db|database|(postgres(ql)?|mysql|mariadb|mssql|mongo(db)?|redis|valkey|clickhouse|percona|timescaledb)"
-    r"(-(server|stack|ha|db|community-server))*|postgis|pgvector|keydb|dragonfly|memcached|rabbitmq|nats|(cp-)?kafka"
-    r"|(cp-)?zookeeper|etcd|elasticsearch|opensearch|solr|meilisearch|typesense|qdrant|cassandra|scylla|cockroach"
-    r"|couchdb|influxdb|neo4j|minio|prometheus"
-)
-PROXIES = ("nginx", "nginx-proxy", "caddy", "traefik", "haproxy", "envoy", "cloudflared")
 VERSION_TAG_PATTERN = re.compile(r".*[0-9][.-][0-9].*|(.*[^0-9a-z])?(v?[0-9]+|[0-9a-f]{7,})")
 
 
@@ -50,15 +43,13 @@ class ImageName:
         """Whether the tag looks like a version, build number or commit, unlike `latest` or `main`."""
         return bool(VERSION_TAG_PATTERN.fullmatch(self.tag))
 
-    @property
-    def is_proxy(self) -> bool:
-        """Whether this is a well-known reverse proxy, whose version says nothing about the application."""
-        return self.repository.rpartition("/")[2] in PROXIES
-
 
 @dataclass(frozen=True)
 class Image:
-    """An image of a release. `name` is the name it was deployed under, and `digest` a name that can be pulled."""
+    """An image of a release. `name` is the name it was deployed under, and `digest` a name that can be pulled.
+
+    `content_hash` covers the layers and settings. With the containerd store, `id` changes with every rebuild.
+    """
 
     id: str
     name: str
@@ -66,6 +57,7 @@ class Image:
     version: str = ""
     commit: str = ""
     created_at: str = ""
+    content_hash: str = ""
 
     @property
     def may_be_pushed(self) -> bool:
@@ -86,10 +78,3 @@ class Image:
 def shorten_id(image_id: str) -> str:
     """Return an image ID as `docker images` prints it."""
     return image_id.removeprefix("sha256:")[:12]
-
-
-def is_data_store(service: str, image_name: str) -> bool:
-    """Return whether the service's name or image is that of a well-known database, cache or queue."""
-    repository = ImageName.parse(image_name).repository.removesuffix("/server")  # as in mssql/server
-    _, _, product = repository.rpartition("/")
-    return any(DATA_STORE_PATTERN.fullmatch(name) for name in (service, product))

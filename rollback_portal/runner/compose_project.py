@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from rollback_portal.runner.compose_files import HOLD_WARNING_VARIABLE, find_assignment, read_file
-from rollback_portal.runner.compose_images import Image, ImageName, is_data_store, shorten_id
+from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets import JobContext, JobRejectedError
@@ -34,7 +36,19 @@ MAX_ERROR_LINE_LENGTH = 300
 ENV_FILE_ERROR_PATTERN = re.compile(r"(failed to (?:read|load) (?:env file )?\S+(?: line \d+)?).*")  # quotes a value
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
-SETUP_JOB_PATTERN = re.compile(r"(.+[-_])?(migrate|migrations?|migrator|collectstatic|init)([-_](db|database))?")
+
+
+class Role(StrEnum):
+    """What a service is to a rollback, which changes only the application."""
+
+    APPLICATION = "application"
+    DATA_STORE = "data_store"
+    JOB = "job"
+    OTHER = "other"
+
+    @property
+    def label(self) -> str:
+        return self.replace("_", " ")
 
 
 class ComposeFiles(NamedTuple):
@@ -55,6 +69,7 @@ class ProjectSettings:
     services: tuple[str, ...]
     compose_command: tuple[str, ...]
     variables: Mapping[str, str]
+    roles: Mapping[str, Role] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -72,6 +87,11 @@ class Container:
     config_files: tuple[str, ...]
     env_files: tuple[str, ...]
     settings: Mapping[str, str] = field(repr=False)  # see `parse_process_settings`
+    is_running: bool
+    has_completed: bool  # exited with code 0
+    run_time: timedelta
+    ports: frozenset[int]  # those that it exposes
+    declares_volume: bool
 
 
 @dataclass(frozen=True)
@@ -80,6 +100,7 @@ class ProjectConfig:
 
     name: str
     services: Mapping[str, Mapping[str, Any]]
+    jobs: frozenset[str] = frozenset()  # once the project's services are classified
 
     def get_image(self, service: str) -> str:
         """Return the image name, which Compose generates for a service that only has `build`."""
@@ -102,26 +123,31 @@ class ProjectConfig:
     @property
     def one_off_services(self) -> set[str]:
         """Services that are not expected to keep running, such as migrations."""
-        names = set()
+        names = set(self.jobs)
         for name, service in self.services.items():
             deploy = service.get("deploy") or {}
-            is_scaled_to_zero = service.get("scale") == 0 or deploy.get("replicas") == 0
-            if is_scaled_to_zero or _is_setup_job(name, service):
+            if service.get("scale") == 0 or deploy.get("replicas") == 0:
                 names.add(name)
-            dependencies = service.get("depends_on") or {}
-            for dependency_name, dependency in dependencies.items():
+            dependencies = service.get("depends_on")
+            for dependency_name, dependency in dependencies.items() if isinstance(dependencies, Mapping) else ():
                 if dependency.get("condition") == "service_completed_successfully":
                     names.add(dependency_name)
         return names
 
 
 class Project:
-    """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read."""
+    """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read.
+
+    `ProjectState.read` sets `roles` and `proxies`, and `selected_services` if containers run behind other profiles.
+    """
 
     def __init__(self, settings: ProjectSettings, context: JobContext) -> None:
         self.settings = settings
         self.context = context
         self.env_path = settings.directory / (settings.env_file or ".env")
+        self.roles: Mapping[str, Role] = {}
+        self.proxies: Collection[str] = ()
+        self.selected_services: Collection[str] = ()
 
     def run_docker(self, *arguments: str, capture: bool = True) -> JobResult:
         """Run the Docker CLI."""
@@ -190,37 +216,33 @@ class Project:
         return tempfile.NamedTemporaryFile(dir=self.context.state_directory, suffix=".yaml")
 
     def select_services(self, config: ProjectConfig) -> list[str]:
-        """Return the services of a release: those configured, or else all but data stores and one-off services."""
-        unknown = [name for name in self.settings.services if name not in config.services]
-        if unknown:
-            raise JobRejectedError(f"“services” lists {', '.join(unknown)}, which the Compose file does not define.")
-        if self.settings.services:
-            return sorted(self.settings.services)
-        services = [
-            name
-            for name in config.services
-            if name not in config.one_off_services and not is_data_store(name, config.get_image(name))
-        ]
-        if not services:
-            raise JobRejectedError("The project has only data stores and one-off services. Set “services”.")
-        return sorted(services)
+        """Return the application's services, which make up a release."""
+        return [name for name in sorted(config.services) if self.roles.get(name) is Role.APPLICATION]
 
     def list_containers(self, config: ProjectConfig) -> dict[str, list[Container]]:
-        """Return the containers of each service, including stopped ones."""
+        """Return the containers of each service, including stopped ones and those of services that are not in `config`.
+
+        A running container of `docker compose run` is listed under its own name, which starts with a slash.
+        """
         project_filter = f"--filter=label={LABEL_PREFIX}project={config.name}"
-        no_one_off_filter = f"--filter=label={LABEL_PREFIX}oneoff=False"
-        result = self.run_docker("ps", "--all", "--quiet", project_filter, no_one_off_filter)
+        compose_filter = f"--filter=label={LABEL_PREFIX}oneoff"  # the other labels can be inherited from an image
+        result = self.run_docker("ps", "--all", "--quiet", project_filter, compose_filter)
         container_ids = self._get_stdout(result, "docker ps").split()
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
         for details in self._inspect("container", container_ids):
-            service = details["Config"]["Labels"][f"{LABEL_PREFIX}service"]
-            containers.setdefault(service, []).append(_parse_container(details))
+            labels = details["Config"]["Labels"]
+            container = _parse_container(details)
+            if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
+                containers.setdefault(labels[f"{LABEL_PREFIX}service"], []).append(container)
+            elif container.is_running:
+                containers[details["Name"]] = [container]
         return containers
 
     def list_local_images(self) -> dict[str, str]:
         """Map every name of each local image (its ID, repository:tag and repository@digest) to the image's ID."""
         template = "--format={{.ID}} {{.Repository}}:{{.Tag}} {{.Repository}}@{{.Digest}}"
-        result = self.run_docker("images", "--no-trunc", "--digests", template)
+        # Without --all, Docker 29 hides an image that has only a digest.
+        result = self.run_docker("images", "--all", "--no-trunc", "--digests", template)
         ids_by_name = {}
         for line in self._get_stdout(result, "docker images").splitlines():
             names = line.split()
@@ -252,10 +274,15 @@ class Project:
         raise JobRejectedError(describe_failure(f"docker {kind} inspect", result))
 
     def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
-        result = self._run([*argv, "config", "--format=json", *options], variables, capture=True)
+        profiles = ["--profile=*"] if self.selected_services else []
+        result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
         try:
             values = json.loads(self._get_stdout(result, "docker compose config"))
-            return ProjectConfig(values["name"], values["services"])
+            services = values["services"]
+            if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
+                services = {name: service for name, service in services.items() if name in self.selected_services}
+            jobs = frozenset(name for name in services if self.roles.get(name) is Role.JOB)
+            return ProjectConfig(values["name"], services, jobs)
         except (ValueError, KeyError):
             raise JobRejectedError("“docker compose config” did not print a project with services.") from None
 
@@ -306,12 +333,6 @@ def describe_failure(command: str, result: JobResult) -> str:
     return f"{summary}: {last_line[:MAX_ERROR_LINE_LENGTH]}."
 
 
-def _is_setup_job(name: str, service: Mapping[str, Any]) -> bool:
-    """Recognise a job such as `migrate` by its name. Its container looks like that of a service that was stopped."""
-    keeps_running = service.get("restart") in ALWAYS_RESTART_POLICIES or bool(service.get("ports"))
-    return bool(SETUP_JOB_PATTERN.fullmatch(name)) and not keeps_running
-
-
 def parse_process_settings(
     environment: Mapping[str, object] | Sequence[str], command: object, entrypoint: object
 ) -> dict[str, str]:
@@ -329,6 +350,7 @@ def _parse_settings(config: Mapping[str, Any]) -> dict[str, str]:
 
 def _parse_container(details: Mapping[str, Any]) -> Container:
     config = details["Config"]
+    state = details["State"]
     config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
     return Container(
         number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
@@ -338,11 +360,29 @@ def _parse_container(details: Mapping[str, Any]) -> Container:
         problem=_find_container_problem(details),
         restarts=details["RestartCount"],
         is_crashing=_is_crashing(details),
-        has_health_check=bool(details["State"].get("Health")),
+        has_health_check=bool(state.get("Health")),
         config_files=tuple(path for path in config_files_label.split(",") if path),
         env_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.environment_file", "").split(","))),
         settings=_parse_settings(config),
+        is_running=state["Status"] == "running",
+        has_completed=state["Status"] == "exited" and state["ExitCode"] == 0,
+        run_time=_measure_run_time(state),
+        ports=parse_exposed_ports(details),
+        declares_volume=bool(config.get("Volumes")),
     )
+
+
+def parse_exposed_ports(details: Mapping[str, Any]) -> frozenset[int]:
+    """Return the ports that an inspected container exposes, from keys such as "5432/tcp"."""
+    numbers = [port.partition("/")[0] for port in details["Config"].get("ExposedPorts") or ()]
+    return frozenset(int(number) for number in numbers if number.isdecimal())
+
+
+def _measure_run_time(state: Mapping[str, Any]) -> timedelta:
+    if state["Status"] not in ("running", "exited") or not state.get("StartedAt"):
+        return timedelta()
+    end = datetime.now(UTC) if state["Status"] == "running" else _parse_time(state["FinishedAt"])
+    return end - _parse_time(state["StartedAt"])
 
 
 def _is_crashing(details: Mapping[str, Any]) -> bool:
@@ -350,13 +390,13 @@ def _is_crashing(details: Mapping[str, Any]) -> bool:
     state = details["State"]
     if state["Status"] not in ("exited", "created"):
         return bool(state["Status"] == "restarting")
-    has_failed_to_start = bool(state["Error"])
+    has_failed_to_start = bool(state.get("Error"))
     if has_failed_to_start:
         return True
     # Docker would have restarted it after a crash, so someone stopped it.
     if details["HostConfig"]["RestartPolicy"]["Name"] in ALWAYS_RESTART_POLICIES:
         return False
-    return bool(state["OOMKilled"]) or state["ExitCode"] not in STOP_EXIT_CODES
+    return bool(state.get("OOMKilled")) or state["ExitCode"] not in STOP_EXIT_CODES
 
 
 def _find_container_problem(details: Mapping[str, Any]) -> str:
@@ -417,6 +457,7 @@ def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
         short_id = shorten_id(image_id)[:7]
         version = f"{prefix}-{short_id}"
 
+    content = json.dumps([details.get(key) for key in ("RootFS", "Config", "Architecture", "Created")], sort_keys=True)
     return Image(
         id=image_id,
         name=name,
@@ -424,6 +465,7 @@ def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
         version=version[:MAX_VERSION_LENGTH],
         commit=labels.get("org.opencontainers.image.revision", "")[:MAX_COMMIT_LENGTH],
         created_at=_parse_time(details["Created"]).isoformat() if details.get("Created") else "",
+        content_hash=hashlib.sha256(content.encode()).hexdigest() if details.get("RootFS") else "",
     )
 
 

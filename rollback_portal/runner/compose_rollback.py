@@ -12,7 +12,8 @@ from rollback_portal.runner.compose_edits import plan_edits
 from rollback_portal.runner.compose_files import require_writable
 from rollback_portal.runner.compose_history import History, Release
 from rollback_portal.runner.compose_images import ImageName
-from rollback_portal.runner.compose_project import Project, describe_failure, has_succeeded
+from rollback_portal.runner.compose_project import Project, Role, describe_failure, has_succeeded
+from rollback_portal.runner.compose_roles import CORRECTION_ADVICE
 from rollback_portal.runner.compose_restore import ConfigurationRestore
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.protocol import ComposeDeployMode, JobResult, JobStatus
@@ -49,7 +50,9 @@ class Rollback:
         self._kept_variables = history.configurations.compare(history.configurations.running_id, release.configuration)
         self.images = {service: image for service, image in release.images.items() if service in state.containers}
         if not self.images:
-            raise JobRejectedError(f"None of the services of {release.version} is still part of the project.")
+            raise JobRejectedError(
+                f"No service of {release.version} is part of the application now. {CORRECTION_ADVICE}"
+            )
         history_images = history.get_images_by_id().values()
         self.labels = {image.id: image.label for image in history_images}
 
@@ -119,10 +122,10 @@ class Rollback:
             services = ", ".join(self.restarted_services)
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
         notes += [("warning", warning) for warning in self._list_warnings()]
-        untouched = sorted(service for service in self.config.services if service not in self.restarted_services)
+        untouched = sorted(self.project_state.containers.keys() - self.restarted_services)
         if untouched:
             notes.append(("ok", f"Not changed or restarted: {', '.join(untouched)}."))
-        return notes + self._list_edit_notes()
+        return notes + self.project_state.list_role_notes(with_application=False) + self._list_edit_notes()
 
     def _list_edit_notes(self) -> list[tuple[str, str]]:
         return [*(self.restore.list_notes() if self.restore else ()), *self.edits.list_notes()]
@@ -158,13 +161,13 @@ class Rollback:
 
     def _verify(self, failure: str) -> JobResult:
         """Check the containers after the switch and return the job's result. `failure` is an earlier error, or ""."""
-        state = ProjectState.read(self.project)
+        state = self.project_state.refresh(self.project)
         containers = [container for service in self.restarted_services for container in state.containers[service]]
         lacks_health_check = any(not container.has_health_check for container in containers)
         if lacks_health_check and not failure:
             # Without a health check, wait to see whether the container keeps running.
             time.sleep(STARTUP_SECONDS)
-            state = ProjectState.read(self.project)
+            state = self.project_state.refresh(self.project)
         summary = state.describe(self.labels)
         problem = state.problem or failure
         if not problem and state.image_ids == self.expected_image_ids:
@@ -251,6 +254,7 @@ class Rollback:
             yield f"The configuration is not restored. These variables stay different from {version}: {names}."
         if self.changed_variables:
             yield f"These variables will differ from the running containers: {', '.join(self.changed_variables)}."
+        yield from self._list_next_up_warnings()
         if jobs := self._list_unrestored_one_off_services():
             yield (
                 f"These one-off services keep their current image: {', '.join(jobs)}. "
@@ -263,6 +267,29 @@ class Rollback:
         if self.release.has_served is None:
             yield f"The runner has never seen {version} healthy on this server."
         yield from self._list_service_warnings()
+
+    def _list_next_up_warnings(self) -> Iterator[str]:
+        """Yield what the edits make the team's next `up` do to the services that the rollback itself leaves alone."""
+        state = self.project_state
+        replaced_names = [ImageName.parse(state.config.get_image(service)) for service in self.edits.images]
+        replaced_tags = {name.tag for name in replaced_names if name.has_version_tag}
+        for service, classification in state.classifications.items():
+            if classification.role is Role.APPLICATION or service not in self.config.services:
+                continue
+            current = ImageName.parse(state.config.get_image(service))
+            planned = ImageName.parse(self.config.get_image(service))
+            if planned != current or planned.key in self.edits.tags:
+                yield (
+                    f"The rollback does not start {service} ({classification.role.label}), but changes the image that "
+                    f"it names. The next “docker compose up” starts it with {self.config.get_image(service)}"
+                    f"{', the restored image' if planned.key in self.edits.tags else ''}. "
+                    "To avoid that before the fix, use “docker compose up --no-deps SERVICE”."
+                )
+            elif classification.role is Role.DATA_STORE and (current in replaced_names or current.tag in replaced_tags):
+                yield (
+                    f"The data store {service} shares its image or version with the application, but stays on "
+                    f"{current.key}, also after the next “docker compose up”."
+                )
 
     def _list_unrestored_one_off_services(self) -> list[str]:
         """Return the application's one-off services, such as migrations, whose image the edits do not change."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -13,9 +13,9 @@ from rollback_portal.runner import compose_access
 from rollback_portal.runner.access import AccessProblem
 from rollback_portal.runner.compose_configuration import join_names
 from rollback_portal.runner.compose_edits import Hold
-from rollback_portal.runner.compose_history import MAX_RELEASES, History, Release, Switch, get_main_image
+from rollback_portal.runner.compose_history import MAX_RELEASES, History, Release, Switch
 from rollback_portal.runner.compose_images import ImageName
-from rollback_portal.runner.compose_project import Project, ProjectConfig, ProjectSettings
+from rollback_portal.runner.compose_project import Project, ProjectConfig, ProjectSettings, Role
 from rollback_portal.runner.compose_restore import ConfigurationRestore
 from rollback_portal.runner.compose_rollback import Rollback
 from rollback_portal.runner.compose_state import ProjectState
@@ -25,7 +25,7 @@ from rollback_portal.runner.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.targets import JobContext, JobRejectedError, PreparedJob
 
 KEYS = (
-    *("title", "url", "directory", "project", "files", "env_file", "services", "compose_command"),
+    *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
     *("keep_releases", "health_timeout_seconds", "timeout_seconds"),
 )
 DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
@@ -80,6 +80,13 @@ class ComposeTarget:
         """Test Docker, the project's configuration and the files that a rollback would edit."""
         return compose_access.list_problems(Project(self.settings, context))
 
+    def propose_roles(self, context: JobContext) -> dict[str, object]:
+        """Return the classification of each service whose role is unconfirmed. Raises JobRejectedError."""
+        state = ProjectState.read(Project(self.settings, context))
+        if not any(state.all_containers.values()):  # the images' ports and volumes are unknown
+            return {}
+        return {service: asdict(entry) for service, entry in state.classifications.items() if not entry.is_confirmed}
+
     def _report_status(self, context: JobContext) -> JobResult:
         """Update the history, and report the running release, the known releases and any hold.
 
@@ -127,6 +134,7 @@ class ComposeTarget:
             "hold": hold_report,
             "processes": state.serialise_processes() if current else None,
             "dependencies": state.serialise_dependencies(),
+            "role_notes": state.list_role_notes(with_application=True),
         }
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
@@ -314,7 +322,7 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
 
 def _serialise_release(release: Release, history: History, local_images: Mapping[str, str]) -> dict[str, object]:
     """Describe a release for the portal. An image that is not on this host can be pulled only if it has a digest."""
-    main_image = get_main_image(release.images)
+    main_image = release.main_image
     _repository, _, main_digest = main_image.digest.partition("@")
     images = [main_image, *release.images.values()]  # repeats the main image, to put it first in `images_to_pull`
     absent_images = [image for image in images if image.id not in local_images]
@@ -349,6 +357,10 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
     health_seconds = values.get_seconds("health_timeout_seconds", default_health_seconds)
     if health_seconds >= timeout_seconds:
         raise values.build_error("health_timeout_seconds", "less than “timeout_seconds”")
+    try:
+        roles = {service: Role(role) for service, role in values.get_mapping("roles").items()}
+    except ValueError:
+        raise values.build_error("roles", f"a table whose values are one of: {', '.join(Role)}") from None
     environment = values.get_environment()
     settings = ProjectSettings(
         directory=Path(values.get_path("directory")),
@@ -358,6 +370,7 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         services=values.get_list("services"),
         compose_command=values.get_argv("compose_command") if "compose_command" in table else ("docker", "compose"),
         variables=environment.variables,
+        roles=roles,
     )
     return ComposeTarget(
         title=values.get_text("title", name),

@@ -9,8 +9,7 @@ from hypothesis import strategies as st
 
 from rollback_portal.runner import compose_files
 from rollback_portal.runner.compose_history import History
-from rollback_portal.runner.compose_images import Image, ImageName, is_data_store
-from rollback_portal.runner.compose_project import ProjectConfig
+from rollback_portal.runner.compose_images import Image, ImageName
 from rollback_portal.runner.compose_target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind
 from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
@@ -31,20 +30,6 @@ from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
 def test_image_names_are_normalised(text, key, has_version_tag):
     name = ImageName.parse(text)
     assert (name.key, name.has_version_tag) == (key, has_version_tag)
-
-
-@pytest.mark.parametrize(
-    ("service", "image", "expected"),
-    [
-        ("store", "bitnami/postgresql:16", True),
-        ("db", "acme/custom:1", True),
-        ("sql", "mcr.microsoft.com/mssql/server:2022-latest", True),
-        ("api", "postgrest/postgrest", False),
-        ("web", "acme/redis-dashboard", False),
-    ],
-)
-def test_data_stores_are_recognised(service, image, expected):
-    assert is_data_store(service, image) is expected
 
 
 @given(st.text(alphabet="a: #-\r\n\udcff"))
@@ -95,7 +80,7 @@ def test_unknown_operation_or_argument_is_rejected(operation, arguments):
 
 
 def test_history_remembers_a_release_that_was_never_healthy(tmp_path):
-    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path))
+    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=())
     history = History(project)
     history.add({"web": Image("sha256:a", "web:2.0")}, "2026-01-01T10:00:00+00:00", None)
     for mark, expected in (
@@ -110,7 +95,7 @@ def test_history_remembers_a_release_that_was_never_healthy(tmp_path):
 
 @pytest.mark.parametrize(("minute", "count"), [("01", 1), ("30", 2)])
 def test_intermediate_state_of_a_deployment_does_not_keep_the_version(tmp_path, minute, count):
-    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path))
+    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=())
     web = Image("sha256:a", "web:2.0", version="2.0", created_at="2026-01-01T09:00:00+00:00")
     history = History(project)
     history.add({"web": web, "worker": Image("sha256:b", "worker:1.0")}, "2026-01-01T10:00:00+00:00", None)
@@ -120,21 +105,6 @@ def test_intermediate_state_of_a_deployment_does_not_keep_the_version(tmp_path, 
     history.save()
     releases = History(project).list_releases()
     assert (releases[0], len(releases), releases[-1].version) == (latest, count, "2.0")
-
-
-@pytest.mark.parametrize(
-    ("name", "definition", "is_one_off"),
-    [
-        ("migrate", {}, True),
-        ("db_migrations", {"restart": "on-failure"}, True),
-        ("migrator", {"restart": "unless-stopped"}, False),
-        ("migrations", {"ports": [{"target": 80}]}, False),
-        ("migration-api", {}, False),
-        ("immigration", {}, False),
-    ],
-)
-def test_setup_job_is_recognised_without_a_dependency(name, definition, is_one_off):
-    assert bool(ProjectConfig("shop", {name: definition}).one_off_services) is is_one_off
 
 
 @pytest.mark.parametrize(

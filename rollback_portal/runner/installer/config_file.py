@@ -9,7 +9,8 @@ import json
 import os
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ HEADER = """\
 # Everything that the portal may do through this runner.
 # After a change, run: sudo python3 /usr/local/bin/runner.pyz install
 """
+BARE_KEY_PATTERN = re.compile(r"[A-Za-z0-9_-]+")
 MAX_NAME_LENGTH = 60  # leaves room for a numeric suffix
 
 
@@ -84,10 +86,14 @@ class ConfigFile:
         assignments = [_format_assignment(key, value) for key, value in values.items() if value]
         self._append(f"[{label}]\n" + "".join(assignments))
 
-    def set_url(self, label: str, url: str) -> None:
-        """Set `url` in an existing table."""
+    def set_value(self, label: str, key_path: Sequence[str], value: str) -> None:
+        """Set a key of an existing table, such as `url` or `roles.web`."""
+        key = ".".join(part if BARE_KEY_PATTERN.fullmatch(part) else json.dumps(part) for part in key_path)
         expected_tables = self.parse_tables()
-        expected_tables[label]["url"] = url
+        table = expected_tables[label]
+        for part in key_path[:-1]:
+            table = table.setdefault(part, {})
+        table[key_path[-1]] = value
         lines = []
         is_in_table = False
         for line in self.text.splitlines(keepends=True):
@@ -95,14 +101,16 @@ class ConfigFile:
             is_header = statement.startswith("[")
             if is_header:
                 is_in_table = statement == f"[{label}]"
-            is_old_url = is_in_table and statement.partition("=")[0].strip() == "url"
-            if not is_old_url:
+            is_old_value = is_in_table and statement.partition("=")[0].strip() == key
+            if not is_old_value:
                 lines.append(line)
             if is_header and is_in_table:
-                lines.append(_format_assignment("url", url))
-        self.text = "".join(lines)
-        if self.parse_tables() != expected_tables:
-            raise InstallError(f"Could not edit [{label}]. Set “url” in {self.path}, and leave out --app-url.")
+                lines.append(_format_assignment(key, value))
+        with suppress(InstallError):  # as when a dotted key conflicts with an inline table
+            if ConfigFile(self.path, "".join(lines)).parse_tables() == expected_tables:
+                self.text = "".join(lines)
+                return
+        raise InstallError(f"Could not edit [{label}]. Set “{key_path[0]}” in {self.path} yourself.")
 
     def list_project_directories(self) -> list[Path]:
         """Return the directories in which Compose rollbacks edit files. Links are not resolved."""

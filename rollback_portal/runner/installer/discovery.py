@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urljoin
 
-from rollback_portal.runner.compose_images import is_data_store
-from rollback_portal.runner.compose_project import DEFAULT_FILES, LABEL_PREFIX, OVERRIDE_FILES
+from rollback_portal.runner.compose_project import DEFAULT_FILES, LABEL_PREFIX, OVERRIDE_FILES, parse_exposed_ports
+from rollback_portal.runner.compose_roles import DATA_STORE_PORTS
 from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallError
 
 MIN_COMPOSE_VERSION = (2, 24, 4)
@@ -173,8 +173,7 @@ def _get_label(container: Mapping[str, Any], name: str) -> str:
 
 def _may_be_private_image(container: Mapping[str, Any]) -> bool:
     """An image without a registry or a namespace is either built locally or one of Docker's official images."""
-    image = container["Config"]["Image"]
-    return "/" in image and not is_data_store(_get_label(container, "service"), image)
+    return "/" in container["Config"]["Image"] and not parse_exposed_ports(container) & DATA_STORE_PORTS
 
 
 def _list_paths(container: Mapping[str, Any], label: str, directory: Path) -> list[str]:
@@ -195,7 +194,7 @@ def _are_default_files(files: Sequence[str], directory: Path) -> bool:
 def _list_ports(container: Mapping[str, Any]) -> list[PublishedPort]:
     """Return the fixed TCP ports of an application container. A random port would change with each rollback."""
     service = _get_label(container, "service")
-    if is_data_store(service, container["Config"]["Image"]):
+    if parse_exposed_ports(container) & DATA_STORE_PORTS:
         return []
     ports = []
     bindings_by_port = container["HostConfig"].get("PortBindings") or {}

@@ -25,6 +25,8 @@ from rollback_portal.runner.installer.host import (
     replace_file,
 )
 from rollback_portal.runner.installer.planning import InstallPlan
+from rollback_portal.runner.installer.roles import confirm_roles
+from rollback_portal.runner.protocol import JobKind
 
 CONFIG_MODE = 0o640
 
@@ -44,6 +46,8 @@ class Installer:
         plan = self._plan
         if host.find_user() is None:
             print(f"Would create the user {USER} and {host.state_directory}.")
+        if plan.config.parse_tables(JobKind.COMPOSE):
+            print("Would propose a role for each service that has none, and save it once it is confirmed.")
         print(f"Would test the access of {USER} in the service's sandbox.")
         if plan.needs_enrolment:
             print(f"Would enrol with {plan.request.portal_url}.")
@@ -70,6 +74,10 @@ class Installer:
             replace_file(executable, self._plan.request.archive, 0o644)
             config = Path(directory) / host.config.name
             replace_file(config, self._plan.config.text.encode(), CONFIG_MODE, group_id)
+            if self._plan.config.parse_tables(JobKind.COMPOSE):
+                arguments: list[str | Path] = [executable, "check", "--config", config, "--propose-roles"]
+                confirm_roles(self._plan.config, systemd.run_in_sandbox(host, self._merged_unit, arguments).output)
+                replace_file(config, self._plan.config.text.encode(), CONFIG_MODE, group_id)
             self._check_access(executable, config)
             with systemd.stop_service(host):
                 if self._plan.needs_enrolment:

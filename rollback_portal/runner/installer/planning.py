@@ -167,7 +167,7 @@ def _add_project(host: Host, config: ConfigFile, directory: Path, app_url: str) 
     _require_directory(directory)
     if label := config.find_project(directory):
         if app_url:
-            config.set_url(label, app_url)
+            config.set_value(label, ["url"], app_url)
         url_note = config.parse_tables()[label].get("url") or "none. Use --app-url to set it."
         return [f"Project: {directory}, already configured as [{label}]", f"Application URL: {url_note}"]
 

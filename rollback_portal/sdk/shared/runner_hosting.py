@@ -99,6 +99,7 @@ class TargetStatus:
     processes: tuple[ProcessStatus, ...] | None = None
     dependencies: tuple[DependencyStatus, ...] | None = None
     warnings: tuple[str, ...] = ()
+    role_notes: tuple[tuple[str, str], ...] = ()  # levels and texts on what a rollback does to each service
 
     @property
     def summary(self) -> str:
@@ -145,6 +146,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             return [Finding.from_error(error, "target")]
         is_healthy = status.current and not status.problem
         findings = [Finding("ok" if is_healthy else "warning", status.summary, code="live")]
+        findings += [Finding(level, text, code="roles") for level, text in status.role_notes]
         if status.pin:  # new deployments are blocked on the server
             findings.append(Finding("warning", status.pin.reason, code="hold"))
         findings += [Finding("warning", warning, code="project") for warning in status.warnings]
@@ -189,10 +191,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
             return ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
         try:
-            notes = []
-            for reported_level, text in data.get("notes", ()):
-                level = "ok" if reported_level == "ok" else "warning"
-                notes.append((level, str(text)))
+            notes = _parse_notes(data.get("notes", ()))
             refusals = [str(text) for text in data.get("refusals", ())]
             next_actions = self.list_next_actions(data) if call.action == ROLLBACK.name else ()
             parameters: dict[str, object] = {}
@@ -310,6 +309,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 warnings=tuple(map(str, data.get("warnings", ()))),
                 processes=None if processes is None else tuple(map(_parse_process, processes)),
                 dependencies=None if dependencies is None else tuple(map(_parse_dependency, dependencies)),
+                role_notes=_parse_notes(data.get("role_notes", ())),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -375,6 +375,10 @@ def _parse_release(release: Mapping[str, Any], configurations: Mapping[str, Mapp
 
 def _parse_process(process: Mapping[str, Any]) -> ProcessStatus:
     return ProcessStatus(sanitise_text(process["name"]), int(process["restarts"]), bool(process["is_crashing"]))
+
+
+def _parse_notes(notes: Sequence[Sequence[object]]) -> tuple[tuple[str, str], ...]:
+    return tuple(("ok" if level == "ok" else "warning", str(text)) for level, text in notes)
 
 
 def _parse_dependency(dependency: Mapping[str, Any]) -> DependencyStatus:

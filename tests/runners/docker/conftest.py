@@ -16,6 +16,7 @@ from tests.compose.engine import PrivateEngine, run_private_engine
 from tests.runners.docker.host import TeamProject
 
 REQUIRED_BINARIES = ("docker", "dockerd", "busybox", "ip", "iptables", "unshare", "nsenter", "ldd")
+CLI_DIRECTORIES = {"system CLI": "/usr/bin", "current CLI": "/usr/local/lib/docker/current"}
 PROJECT_COUNTER = itertools.count(1)
 
 
@@ -41,6 +42,14 @@ def engine() -> Iterator[PrivateEngine]:
         pytest.skip(reason)
     with run_private_engine(with_outbound_access=False) as private_engine:
         yield private_engine
+
+
+@pytest.fixture(params=CLI_DIRECTORIES.values(), ids=list(CLI_DIRECTORIES))
+def cli_path(request: pytest.FixtureRequest) -> str:
+    """A PATH that selects the distribution's Docker CLI, and then the current one."""
+    if not shutil.which("docker", path=request.param):
+        pytest.skip(f"There is no Docker CLI in {request.param}. Run .ci/install-docker.")
+    return f"{request.param}:{os.environ['PATH']}"
 
 
 @pytest.fixture

@@ -76,9 +76,10 @@ class TeamProject:
         """Run the Docker CLI in the project's directory."""
         return run(["env", f"--chdir={self.directory}", "docker", *arguments], env=self.variables).strip()
 
-    def import_image(self, name: str, version: str, *, is_healthy: bool = True) -> None:
-        """Create a local image."""
-        command = ["docker", "import", f"--change=ENTRYPOINT {json.dumps(ENTRYPOINT)}", "-", name]
+    def import_image(self, name: str, version: str, *, is_healthy: bool = True, port: int = 0) -> None:
+        """Create a local image, which exposes `port` if one is given."""
+        changes = [f"--change=ENTRYPOINT {json.dumps(ENTRYPOINT)}", *([f"--change=EXPOSE {port}"] if port else [])]
+        command = ["docker", "import", *changes, "-", name]
         layer = build_layer(version, is_healthy=is_healthy)
         subprocess.run(command, input=layer, env=self.variables, capture_output=True, check=True)
 

@@ -69,7 +69,7 @@ def read_files(project):
 
 def test_tag_variable_is_set_back_and_the_database_is_left_alone(project):
     for name in ("postgres:16.1", "postgres:16.2", "shop:1.0", "shop:2.0", "shop:3.0"):
-        project.import_image(name, name.partition(":")[2])
+        project.import_image(name, name.partition(":")[2], port=5432 if name.startswith("postgres") else 0)
     app = build_service("shop:${TAG:-latest}")
     project.write_services(web=app, worker=app, store=build_service("postgres:${PG}"))
     env_path, client = project.directory / ".env", TargetClient(project)
@@ -123,10 +123,37 @@ def test_variable_gets_a_digest_that_survives_a_pull_and_the_next_deployment_ove
     assert deploy("v3.7.3")["current"] == client.references["v3.7.3"]
 
 
-def test_moving_tag_is_pulled_by_digest_and_held_until_the_roll_forward(project, registry):
+def test_job_and_data_store_that_share_the_tag_are_not_started(project):
+    for version in ("1.0", "2.0"):
+        project.import_image(f"shop:{version}", version)
+        project.import_image(f"rows:{version}", version, port=5432)
+    app, client = build_service("shop:${TAG}", depends_on=["rows"]), TargetClient(project)
+    project.write_services(
+        web=app,
+        worker=app | {"profiles": ["background"]},
+        rows=build_service("rows:${TAG}"),
+        prepare=build_job("shop:${TAG}", restart="on-failure"),
+    )
+    (project.directory / ".env").write_text("TAG=2.0\n")
+    project.docker("compose", "--profile=background", "up", "--detach")
+    eventually(lambda: client.fetch_status()["problem"] == "")
+    container_ids = project.docker("compose", "ps", "--all", "--quiet", "rows", "prepare")
+    assert client.run_preflight("1.0")["deploy_mode"] == "held", "TAG would downgrade the data store"
+
+    status = client.switch_to("1.0")
+
+    assert status["dependencies"] == [{"name": "rows", "problem": ""}]
+    project.docker("compose", "--profile=background", "up", "--detach")
+    assert project.docker("compose", "ps", "--all", "--quiet", "rows", "prepare") == container_ids
+    assert [project.get_version(name) for name in ("web", "worker", "rows")] == ["1.0", "1.0", "2.0"]
+    project.docker("compose", "stop", "rows")
+    assert client.fetch_status()["dependencies"][0]["problem"]
+
+
+def test_moving_tag_is_pulled_by_digest_and_held_until_the_roll_forward(project, registry, cli_path):
     project.write_services(web=build_service(registry.repository))
     project.write_services("compose.override.yaml", web={"environment": {"PRICE": "5$$"}})
-    files, client = read_files(project), TargetClient(project)
+    files, client = read_files(project), TargetClient(project, set=project.variables | {"PATH": cli_path})
     for version in ("1.0", "2.0"):
         registry.push("latest", version)
         project.docker("compose", "pull")
@@ -263,9 +290,7 @@ def test_failed_health_check_reports_what_runs_and_is_never_healthy(project):
     assert (status["current"], status["processes"]) == ("", None)
 
     crashing = build_job("shop:2.0") | {"entrypoint": ["/busybox", "false"]}
-    project.write_services(
-        worker=crashing | {"restart": "unless-stopped"}, mailer=crashing, seed=build_job("shop:2.0"), redis=crashing
-    )
+    project.write_services(worker=crashing | {"restart": "unless-stopped"}, mailer=crashing, seed=build_job("shop:2.0"))
     project.docker("compose", "up", "--detach")
 
     def list_crashes():

@@ -26,6 +26,7 @@ class FakeHost(Host):
         self.programs = {"docker"}
         self.compose_version = "2.29.1"
         self.containers = []
+        self.proposed_roles = {}
         self.properties = "ActiveState=active\nStatusErrno=0\nStatusText=Connected."
 
     def add_container(self, directory, *, service="web", image="shop:1", port="", files=("compose.yaml",)):
@@ -88,4 +89,7 @@ class FakeHost(Host):
         input_path = Path(get_setting(unit, "StandardInput").removeprefix("file:"))
         output_path = Path(get_setting(unit, "StandardOutput").removeprefix("file:"))
         with input_path.open() as stdin, output_path.open("w") as stdout:
+            if "--propose-roles" in argv:
+                json.dump(self.proposed_roles, stdout)
+                return subprocess.CompletedProcess(argv, 0)
             return subprocess.run(argv, stdin=stdin, stdout=stdout, stderr=stdout, env={})

@@ -55,7 +55,9 @@ def test_uninstall_reverses_install_but_protects_unreported_rollbacks(host, port
     assert host.list_paths() == original_paths
     assert not host.has_user
 
+    host.proposed_roles = {"compose.shop": {"web": {"role": "application", "reason": "", "has_evidence": True}}}
     run("install", portal.option, "--compose", project)
+    assert tomllib.loads(host.config.read_text())["compose"]["shop"]["roles"] == {"web": "application"}
     assert [request["token"] for request in portal.requests["enrol"]] == ["rpe_first"]
     assert tomllib.loads(host.config.read_text())["compose"]["shop"]["directory"] == str(project)
     assert f'ReadWritePaths="-{project.parent}/my \\"shop\\", 100%%"\n' in host.drop_in.read_text()
