@@ -175,11 +175,12 @@ class History:
         configuration = self.configurations.observe(state, is_finished=self.switch is not None)
         if not configuration:
             return None
+        container_by_service = {service: containers[0] for service, containers in state.containers.items()}
+        images = self.describe_container_images(container_by_service)
+        self.recognise_rebuild(images)
         matches = self.list_matches(state.image_ids)
         release = self._select(matches, configuration)
         if release is None:
-            container_by_service = {service: containers[0] for service, containers in state.containers.items()}
-            images = self.describe_container_images(container_by_service)
             created_at = max(container.created_at for replicas in state.containers.values() for container in replicas)
             if matches:
                 release = Release(_generate_reference(), matches[0].version, created_at, images, has_served=None)
@@ -226,9 +227,6 @@ class History:
             self._drop_intermediate_release(images, created_at)
         if reference in self.releases:
             return self.releases[reference]
-        if original := self._find_same_content(images):
-            self.add_alias({service: image.id for service, image in images.items()}, original.reference)
-            return original
 
         version = self.choose_main_image(images).version or reference
         if any(release.version == version for release in self.releases.values()):
@@ -237,13 +235,16 @@ class History:
         self.releases[reference] = Release(reference, version, created_at, images, has_served)
         return self.releases[reference]
 
-    def _find_same_content(self, images: Mapping[str, Image]) -> Release | None:
-        """Return the release of which these images are an unchanged rebuild."""
+    def recognise_rebuild(self, images: Mapping[str, Image]) -> None:
+        """If the images are an unchanged rebuild of a release, count them as that release from now on."""
+        image_ids = {service: image.id for service, image in images.items()}
+        if self.find(image_ids):
+            return
         content = {service: image.content_hash or image.id for service, image in images.items()}
-        for release in self.list_releases():
+        for release in self.list_by_last_run():
             if content == {service: image.content_hash or image.id for service, image in release.images.items()}:
-                return release
-        return None
+                self.add_alias(image_ids, release.reference)
+                return
 
     def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
         """Delete the latest release if it was recorded halfway through the deployment of `images`.

@@ -51,7 +51,7 @@ class ConfigurationRestore:
             )
         ]
         self.services = {difference.service for difference in running}
-        if data_stores := sorted(self.services & state.data_stores.keys()):
+        if data_stores := sorted(self.services & state.data_stores):
             raise JobRejectedError(f"Restoring the configuration would restart {', '.join(data_stores)}, a data store.")
         configured = self._list_unrestored(state.config)  # includes edits that were never deployed
         self.differences = [*running, *configured]

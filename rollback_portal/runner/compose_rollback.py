@@ -13,8 +13,8 @@ from rollback_portal.runner.compose_files import require_writable
 from rollback_portal.runner.compose_history import History, Release
 from rollback_portal.runner.compose_images import ImageName
 from rollback_portal.runner.compose_project import Project, Role, describe_failure, has_succeeded
-from rollback_portal.runner.compose_roles import CORRECTION_ADVICE
 from rollback_portal.runner.compose_restore import ConfigurationRestore
+from rollback_portal.runner.compose_roles import CORRECTION_ADVICE
 from rollback_portal.runner.compose_state import ProjectState
 from rollback_portal.runner.protocol import ComposeDeployMode, JobResult, JobStatus
 from rollback_portal.runner.targets import JobRejectedError

@@ -11,7 +11,13 @@ from rollback_portal.runner.compose_edits import Hold
 from rollback_portal.runner.compose_files import read_file, write_file
 from rollback_portal.runner.compose_images import ImageName, shorten_id
 from rollback_portal.runner.compose_project import Container, Project, ProjectConfig, Role
-from rollback_portal.runner.compose_roles import CORRECTION_ADVICE, Behaviour, Classification, Classifier
+from rollback_portal.runner.compose_roles import (
+    CORRECTION_ADVICE,
+    DATA_STORE_PORTS,
+    Behaviour,
+    Classification,
+    Classifier,
+)
 from rollback_portal.runner.service_user import suspend_file_access
 from rollback_portal.runner.targets import JobRejectedError
 
@@ -73,6 +79,15 @@ class ProjectState:
     def containers(self) -> dict[str, list[Container]]:
         """The containers of the application's services, which make up a release."""
         return {service: self.all_containers.get(service, []) for service in self.list_services(Role.APPLICATION)}
+
+    @property
+    def data_stores(self) -> set[str]:
+        """The data stores, including one that the configuration counts as the application."""
+        return set(self.list_services(Role.DATA_STORE)) | {
+            service
+            for service, containers in self.containers.items()
+            if any(container.ports & DATA_STORE_PORTS for container in containers)
+        }
 
     def list_services(self, role: Role) -> list[str]:
         return [service for service, classification in self.classifications.items() if classification.role is role]

@@ -298,7 +298,8 @@ def _report_hold(
         images_by_id = history.describe_images(names_by_id)
         images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
         created_at = datetime.now(UTC).isoformat()
-        blocked_release = history.add(images, created_at, has_served=False)
+        history.recognise_rebuild(images)
+        blocked_release = history.find(image_ids) or history.add(images, created_at, has_served=False)
     running_ids = {container.image_id for containers in state.containers.values() for container in containers}
     past_releases = [release for release in history.list_releases() if release.has_served is not False]
     past_images = [image for release in past_releases for image in release.images.values()]

@@ -29,6 +29,7 @@ class FakeProject:
 
     def __init__(self, directory):
         self.context = SimpleNamespace(state_directory=directory)
+        self.roles, self.proxies = {}, ()
         self.env_path = directory / ".env"
         self.containers = {}
         self.tag, self.key = "", ""

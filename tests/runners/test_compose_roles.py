@@ -276,5 +276,7 @@ def test_release_is_named_after_the_version_tag_of_the_application(tmp_path, nam
 def test_unchanged_rebuild_is_the_same_release(tmp_path, hashes, count):
     history = build_history(tmp_path, {})
     for day, content_hash in enumerate(hashes, 1):
-        release = history.add({"a": Image(f"sha256:{day}", "shop", content_hash=content_hash)}, f"2026-01-0{day}", None)
+        images = {"a": Image(f"sha256:{day}", "shop", content_hash=content_hash)}
+        history.recognise_rebuild(images)
+        release = history.find({"a": f"sha256:{day}"}) or history.add(images, f"2026-01-0{day}", None)
     assert (len(history.releases), history.find({"a": "sha256:2"})) == (count, release)

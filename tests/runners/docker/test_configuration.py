@@ -56,7 +56,7 @@ class Host:
 @pytest.fixture
 def host(project):
     for name in ("postgres:16", "shop:1.0", "shop:2.0"):
-        project.import_image(name, name.partition(":")[2])
+        project.import_image(name, name.partition(":")[2], port=5432 if name.startswith("postgres") else 0)
     return Host(project)
 
 
