@@ -112,9 +112,11 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     # One scenario for every host or playbook.
-    ExtendedGroup("tests/release_model/", ("[ComposeLatest-", "[Kubernetes]")),
+    ExtendedGroup(
+        "tests/release_model/",
+        ("[ComposeLatest-", "[Kubernetes]", "test_release_names.py", "test_configuration_changes.py"),
+    ),
     ExtendedGroup("tests/truth/test_hosts.py"),
-    ExtendedGroup("tests/runners/test_next_deployment.py::test_full_matrix"),
     ExtendedGroup("tests/rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled", ("[heroku]",)),
     ExtendedGroup(
         "tests/rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",

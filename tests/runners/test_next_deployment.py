@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import os
 import random
 import re
 import subprocess
@@ -17,6 +18,7 @@ from tests.runners.support.fake_engine import find_compose
 
 pytestmark = pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed.")
 
+IS_FULL_MATRIX = os.environ.get("COMPOSE_MATRIX") == "full"
 # Each supply once, and each selection at least once.
 SAMPLE = list(zip(itertools.cycle(random.Random(0).sample(list(SELECTIONS), len(SELECTIONS))), SUPPLIES))
 
@@ -57,19 +59,14 @@ def check_next_deployment(team: Team) -> None:
     assert (team.engine.get_version("web"), status["hold"], status["problem"]) == (FIX, None, "")
 
 
-@pytest.mark.parametrize(("selection", "supply"), SAMPLE)
-def test_sample(tmp_path, selection, supply):
-    check_next_deployment(Team(tmp_path, SELECTIONS[selection], SUPPLIES[supply]))
-
-
-@pytest.mark.parametrize("supply", SUPPLIES)
-@pytest.mark.parametrize("selection", SELECTIONS)
-def test_full_matrix(tmp_path_factory, selection, supply):
+@pytest.mark.parametrize(
+    ("selection", "supply"), list(itertools.product(SELECTIONS, SUPPLIES)) if IS_FULL_MATRIX else SAMPLE
+)
+def test_next_deployment_succeeds_or_is_reported_as_blocked(tmp_path_factory, selection, supply):
     is_pull_required = "latest" in supply or supply == "floating_variable"
-    for pulls in (True,) if is_pull_required else (True, False):
-        check_next_deployment(
-            Team(tmp_path_factory.mktemp("team"), SELECTIONS[selection], SUPPLIES[supply], pulls=pulls)
-        )
+    for pulls in (True, False) if IS_FULL_MATRIX and not is_pull_required else (True,):
+        team = Team(tmp_path_factory.mktemp("team"), SELECTIONS[selection], SUPPLIES[supply], pulls=pulls)
+        check_next_deployment(team)
 
 
 @pytest.mark.parametrize(
