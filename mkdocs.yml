@@ -140,6 +140,7 @@ nav:
       - reference/releases.md
       - reference/readiness.md
       - reference/health.md
+      - reference/incident-causes.md
       - reference/rollback-targets.md
       - reference/schema-changes.md
       - reference/code-changes.md

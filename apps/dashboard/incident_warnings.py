@@ -14,6 +14,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page.related import DependencyStatus, list_failing_dependencies
 from apps.releases.still_running import StillRunningWarning
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.verification import effectiveness
 from apps.rollbacks.views.still_running import list_still_running
 
 
@@ -25,6 +26,7 @@ class IncidentWarnings:
     other_runs: list[Rollback] = field(default_factory=list)  # unfinished, but not in the first panel
     needs_confirmation: bool = False
     live_problem: str = ""
+    ineffective_rollbacks: list[str] = field(default_factory=list)
     unacknowledged_names: list[str] = field(default_factory=list)
     still_running: list[StillRunningWarning] = field(default_factory=list)
     failing_dependencies: list[DependencyStatus] = field(default_factory=list)
@@ -53,6 +55,8 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
         warnings.still_running = list_still_running(incident, person)
     if related_rows.has_overlapping_incidents or has_several_environments:
         warnings.merge_suggestions = list_merge_suggestions(incident, person)
+    if any(run.approved_at for run in situation.runs):
+        warnings.ineffective_rollbacks = effectiveness.describe_ineffective(situation.runs)
     if related_rows.has_open_pages:
         warnings.paging_statuses = list_unacknowledged(incident)
     if related_rows.has_pending_acknowledgements:

@@ -18,6 +18,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.releases.targets.candidates import Target, explain_no_target, list_targets, select_for_proposal
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.recent_changes import SuggestedAction, Suggestion
 from apps.rollbacks.states import StageState
 
 
@@ -65,8 +66,8 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
     return None
 
 
-def get_default_step(incident: Incident, person: Person | None) -> NextStep:
-    """Return the next step if no existing rollback needs attention: resolve, choose a target or propose a rollback."""
+def get_default_step(incident: Incident, person: Person | None, suggestion: Suggestion) -> NextStep:
+    """Return the next step if no existing rollback needs attention: resolve, or act on what changed."""
     current_health = get_overall_health(incident)
     if incident.state == IncidentState.RESOLVED:
         return _get_resolved_step(incident, person, current_health)
@@ -76,6 +77,9 @@ def get_default_step(incident: Incident, person: Person | None) -> NextStep:
         return _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, current_health))
     targets = list_targets(incident.environment, incident.started_at, query_host=False)
     rollback_target = select_for_proposal(targets)
+    if suggestion.action != SuggestedAction.ROLL_BACK_CODE:
+        step = _build_suggested_step(incident, suggestion, rollback_target)
+        return _restrict_to_permitted(person, PROPOSE, incident, step) if step.url else step
     if rollback_target is None:
         return NextStep(
             "No rollback target",
@@ -86,6 +90,19 @@ def get_default_step(incident: Incident, person: Person | None) -> NextStep:
         )
     proposal_step = _build_proposal_step(incident, rollback_target, current_health)
     return _restrict_to_permitted(person, PROPOSE, incident, proposal_step)
+
+
+def _build_suggested_step(incident: Incident, suggestion: Suggestion, target: Target | None) -> NextStep:
+    """Suggest something other than rolling back the code, which stays available under "Compare options"."""
+    step = NextStep(suggestion.title, suggestion.reason)
+    if suggestion.action != SuggestedAction.RESTORE_CONFIGURATION:
+        return step
+    if target is None or not target.restores_configuration:
+        return replace(
+            step, waiting_reason="No earlier configuration is known to be good and available. Correct it at the host."
+        )
+    url = f"{reverse('rollbacks:new')}?incident={incident.pk}"
+    return replace(step, url=url, action="Restore configuration", icon="undo-2", target=target)
 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:

@@ -20,12 +20,13 @@ from apps.incidents import scope
 from apps.incidents.affected import AffectedNames, get_affected_names
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline, rank_suspects
+from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.states import IncidentState
 from apps.incidents.suspects import Suspect
 from apps.rollbacks import incident_progress
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
 from apps.timeline.models import Visibility
@@ -71,10 +72,13 @@ class Situation:
         return find_related_rows(self.incident)
 
     @cached_property
+    def recent_changes(self) -> RecentChanges:
+        return list_recent_changes(self.incident)
+
+    @property
     def suspect(self) -> Suspect | None:
-        """The release that most likely caused the incident."""
-        suspects = rank_suspects(self.incident)
-        return suspects[0] if suspects else None
+        """The deployment that most likely caused the incident, if any did."""
+        return self.recent_changes.suspect
 
     @cached_property
     def release_window(self) -> ReleaseWindow | None:
@@ -146,7 +150,7 @@ class Situation:
             latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
             if step := get_failed_check_step(self.incident, latest_runs):
                 return step
-        return get_default_step(self.incident, self.person)
+        return get_default_step(self.incident, self.person, self.recent_changes.suggestion)
 
     @property
     def decision_key(self) -> str:

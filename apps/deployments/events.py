@@ -107,6 +107,10 @@ REDEPLOYMENT_REQUESTED = register_event_kind(
 REDEPLOYMENT_ALLOWED = register_event_kind(
     "deployment.redeployment_allowed", "Redeployment of {version} to {service} {environment} was approved."
 )
+ROLLBACK_MARK_WITHDRAWN = register_event_kind(
+    "deployment.rollback_mark_withdrawn",
+    "{version} no longer counts as rolled back in {service} {environment}, because {rollback} did not help.",
+)
 CONNECTION_MARKED_SEPARATE = register_event_kind(
     "production.separated", "{actor} marked “{connection}” as separate from production."
 )

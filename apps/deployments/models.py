@@ -457,6 +457,7 @@ class Pin(OrganisationRow):
     deployment = TenantForeignKey(Deployment, related_name="+")
     rollback_id = models.UUIDField(null=True)
     holds = models.BooleanField(null=True)
+    exempt_deployment_ids = ArrayField(models.UUIDField(), default=list, db_default=[])  # if the rollback did not help
     since = models.DateTimeField()
     lifted_at = models.DateTimeField(null=True)
 

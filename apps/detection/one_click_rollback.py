@@ -25,6 +25,7 @@ from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import select_for_release
+from apps.rollbacks.planning.recent_changes import require_matching_default
 from apps.rollbacks.states import FINAL_STATES
 
 
@@ -134,6 +135,7 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
     else:
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
         target = resolve_failure_target(environment, incident, allow_unverified=True)
+        require_matching_default(incident_in_environment, target)
     proposal_input, plan_draft = proposals.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )

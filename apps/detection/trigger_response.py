@@ -32,15 +32,19 @@ from apps.detection.trigger import TriggerState
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE
 from apps.health.source_changes import find_last_change
+from apps.incidents import scope
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.views.presenters import describe_trigger
+from apps.releases.dependencies import check_databases
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
 from apps.releases.verification.baseline import began_during_outage, follows_failed_release
 from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.recent_changes import find_suggestion_finding, require_matching_default
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -87,7 +91,9 @@ def handle_met_trigger(
         # `text=None` selects the default target: the latest eligible release from before the incident.
         target = resolve_target(watch.environment, text=None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
-        return _propose_rollback(watch, incident, target, description, involved_people, allow_auto_start)
+        return _propose_rollback(
+            watch, incident, target, description, involved_people, allow_auto_start=allow_auto_start
+        )
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
         return None
@@ -140,19 +146,13 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
         return None
 
     involved_people = conflict_of_interest.find_involved_in_verification(watch)
-    doubt_reason = _describe_doubt(watch.environment, failure)
     try:
         target = resolve_failure_target(watch.environment, incident, allow_unverified=False)
-        proposal = _propose_rollback(
-            watch, incident, target, description, involved_people, allow_auto_start=not doubt_reason
-        )
+        doubt = _describe_doubt(watch.environment, failure)
+        return _propose_rollback(watch, incident, target, description, involved_people, doubt=doubt)
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
         return None
-    if proposal and doubt_reason:
-        with transaction.atomic():  # audit events must be recorded in a transaction
-            record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt_reason)
-    return proposal
 
 
 def _describe_doubt(environment: Environment, failure: VerificationFailure) -> str:
@@ -161,7 +161,8 @@ def _describe_doubt(environment: Environment, failure: VerificationFailure) -> s
     period = environment.live_periods.filter(deployment=failure.deployment, ended_at=None).first()
     if period is None:
         return f"It is unknown when {version} went live."
-    if environment.deployments.filter(rolled_back_to=failure.deployment).exclude(rolled_back_by="").exists():
+    replaced = environment.deployments.filter(rolled_back_to=failure.deployment).exclude(rolled_back_by="")
+    if replaced.exists() or environment.pins.filter(deployment=failure.deployment, lifted_at=None).exists():
         return f"{version} was itself restored by a rollback."
     requests = filter_events(failure.deployment, VERIFICATION_REQUESTED)
     if requests.filter(occurred_at__range=(period.started_at, failure.failed_at)).exists():
@@ -212,13 +213,19 @@ def _propose_rollback(
     target: Deployment,
     description: str,
     involved_people: Mapping[str, str],
-    allow_auto_start: bool,
+    *,
+    allow_auto_start: bool = True,
+    doubt: str = "",
 ) -> Proposal | None:
     """Plan and propose a rollback, and start it if it was approved in advance. Call it outside a transaction.
 
     `involved_people` maps the IDs of users who may have caused this proposal to what they did, such as "reported it".
-    They cannot be its only approver. Return None if another worker proposed the rollback first.
+    They cannot be its only approver. `doubt` is a reason to wait for a person. Return None if another worker proposed
+    the rollback first, or is still reading the database; the next poll then tries again.
     """
+    require_matching_default(scope.focus_on(incident, watch.environment), target)
+    if not check_databases(watch.environment):
+        return None
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     revision = watch.playbook.published
     assert revision is not None  # only a published playbook has triggers
@@ -235,17 +242,30 @@ def _propose_rollback(
     )
     note_for_approvers: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
     draft = replace(draft, findings=[note_for_approvers, *draft.findings])
+    doubt = _describe_other_cause(proposal_input, draft) or doubt
 
     try:
         with transaction.atomic():
             rollback = proposals.propose(proposal_input, draft, causes=involved_people)
-            if pre_approval:
+            if pre_approval and doubt:
+                record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt)
+            elif pre_approval:
                 started_proposal = _try_auto_start(watch, rollback, description, pre_approval)
                 if started_proposal:
                     return started_proposal
             return _create_proposal(watch, rollback, description)
     except IntegrityError:  # a concurrent proposal violated a unique constraint
         return None
+
+
+def _describe_other_cause(proposal_input: ProposalInput, draft: PlanDraft) -> str:
+    """Return why the changes before the incident do not justify starting this plan unattended, or ""."""
+    suggestion = find_suggestion_finding(draft.findings)
+    if suggestion and suggestion["level"] != "ok":
+        return suggestion["text"]
+    if proposal_input.target.has_same_release(proposal_input.previous):
+        return "It restores an earlier configuration, which may include a password that has been rotated."
+    return ""
 
 
 def _try_auto_start(watch: Watch, rollback: Rollback, description: str, pre_approval: PreApproval) -> Proposal | None:

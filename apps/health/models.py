@@ -90,6 +90,8 @@ class ReleaseObservation(OrganisationRow):
     public_url = models.URLField(max_length=500, blank=True)  # when the window started
     baseline_version = models.CharField(max_length=100, blank=True)  # the release that the baseline samples are from
     previous_was_failing = models.BooleanField(null=True)  # null: nothing is known about the previous release
+    found_regression = models.BooleanField(default=False, db_default=False)  # whatever its cause
+    had_failing_dependency = models.BooleanField(default=False, db_default=False)  # so it is repeated
     next_check_at = models.DateTimeField(null=True)
     next_metrics_at = models.DateTimeField(null=True)
 

@@ -15,6 +15,14 @@ LOSS_ACCEPTED = register_event_kind("rollback.loss_accepted", "{actor} accepted 
 RISK_ACCEPTED = register_event_kind("rollback.risk_accepted", "{actor} accepted a risk: {risk}")
 REJECTED = register_event_kind("rollback.rejected", "{actor} rejected: {title}")
 EXPIRED = register_event_kind("rollback.expired", "Approval expired: {title}. Nothing was changed.")
+HELPED = register_event_kind("rollback.helped", "The failure ended after {reference}. {reason}")
+DID_NOT_HELP = register_event_kind(
+    "rollback.found_ineffective",
+    "{reference} did not help. {reason} The releases that it replaced no longer count as rolled back.",
+)
+EFFECT_UNKNOWN = register_event_kind(
+    "rollback.left_unassessed", "It is unknown whether {reference} helped, so no release was unblocked. {reason}"
+)
 RUN_STARTED = register_event_kind("rollback.started", "Started: {title}", verbose=True)
 ROWS_COUNTED = register_event_kind(
     "rollback.rows_counted", "Baseline row counts recorded for step {position}. {message}"

@@ -43,6 +43,7 @@ from apps.rollbacks.planning.approval_rules import get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
+from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
@@ -67,7 +68,10 @@ def select_target(incident: Incident, revision: Revision, target_ref: str | None
     environment = incident.environment
     if definition.keeps_release and environment.live:
         return environment.live
-    return resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
+    target = resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
+    if not target_ref:
+        require_matching_default(incident, target)
+    return target
 
 
 def prepare(
@@ -105,6 +109,10 @@ def prepare(
         repair_schema=repair_schema,
     )
     draft = require_approvable(proposal_input, build_plan(proposal_input))
+    if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
+        recent_changes = list_recent_changes(scope.focus_on(incident, environment))
+        suggestion = recent_changes.as_finding(proposal_input.target, proposal_input.previous)
+        draft = replace(draft, findings=[suggestion, *draft.findings])
     return PreparedProposal(proposal_input, draft)
 
 

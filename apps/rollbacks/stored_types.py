@@ -8,6 +8,22 @@ from __future__ import annotations
 from typing import NotRequired, TypedDict
 
 
+class StoredChange(TypedDict):
+    """A serialized `Change`."""
+
+    kind: str
+    at: str
+    text: str
+
+
+class StoredRecentChanges(TypedDict):
+    """What had changed before the incident when the plan was built."""
+
+    suggested_action: str
+    changes: list[StoredChange]
+    unknowns: list[dict[str, str]]  # with a "kind" and a "text"
+
+
 class Finding(TypedDict):
     """A note for approvers that is not part of the approved content."""
 
@@ -15,6 +31,7 @@ class Finding(TypedDict):
     text: str
     code: NotRequired[str]
     read_at: NotRequired[str]  # when the database's schema was read
+    recent_changes: NotRequired[StoredRecentChanges]
 
 
 class Indicator(TypedDict):

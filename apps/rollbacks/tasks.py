@@ -16,7 +16,7 @@ from apps.rollbacks.engine import anchoring, drift_watch, loop, step_approvals, 
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease import spool
 from apps.rollbacks.planning import approval_rules
-from apps.rollbacks.verification import follow_up_checks, row_count_baselines
+from apps.rollbacks.verification import effectiveness, follow_up_checks, row_count_baselines
 
 logger = logging.getLogger(__name__)
 

@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rollback_portal.client.resources import CodeChanges, DependentService, Rollback, SchemaRepair
-from rollback_portal.client.terminal import sanitise
+from rollback_portal.client.terminal import format_time, sanitise
 
 MAX_LISTED_CHANGES = 10  # per direction
 
 
 def iter_impact_lines(rollback: Rollback) -> Iterator[str]:
-    """Yield the lines for a rollback's code changes, dependent services and schema repair, if it reports them."""
+    """Yield what preceded the failure, the code changes, dependent services and schema repair, if reported."""
+    if recent_changes := rollback.get("recent_changes"):
+        yield "Changes before the failure:"
+        for change in recent_changes["changes"]:
+            yield sanitise(f"  {format_time(change['at'])}  {change['kind']}: {change['text']}")
+        yield from (sanitise(f"  ?  {unknown['kind']}: {unknown['text']}") for unknown in recent_changes["unknowns"])
     if code_changes := rollback.get("code_changes"):
         yield from map(sanitise, _iter_code_change_lines(code_changes))
     if dependents := rollback.get("dependent_services"):

@@ -124,6 +124,17 @@ class Finding(TypedDict):
     code: NotRequired[str]
 
 
+class RecentChange(TypedDict):
+    kind: str
+    at: str
+    text: str
+
+
+class RecentChanges(TypedDict):
+    changes: list[RecentChange]
+    unknowns: list[dict[str, str]]
+
+
 class Step(TypedDict):
     position: int
     name: str
@@ -177,6 +188,7 @@ class Rollback(Approvable):
     approvals: Approvals
     steps: list[Step]
     findings: NotRequired[list[Finding]]
+    recent_changes: NotRequired[RecentChanges | None]
     next_actions: NotRequired[list[NextAction]]
     group: NotRequired[Membership | None]
     schema: NotRequired[SchemaVerdict | None]

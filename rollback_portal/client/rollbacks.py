@@ -171,7 +171,8 @@ def format_proposal(rollback: Rollback | RollbackGroup) -> str:
 
 
 def _is_about_target(finding: Finding) -> bool:
-    return finding.get("code", "").startswith("target_")
+    code = finding.get("code", "")
+    return code.startswith("target_") or (code == "suggested_action" and finding["level"] != "ok")
 
 
 def format_title(rollback: Rollback) -> str:

@@ -51,7 +51,7 @@ def assert_incident_summary(page: Page) -> None:
     """Story 1: what is broken, since when, the suspect release, the countdown and one primary action."""
     page.locator(".incident-row", has_text="Share links fail for agencies").click()
     details = page.locator("#details")
-    for expected_text in ("Suspect release", "v2.31.0", "RTO"):
+    for expected_text in ("What changed", "v2.31.0", "RTO"):
         expect(details).to_contain_text(expected_text)
     assert details.locator("count-down").count() >= 1
     expect(page.locator(".button-primary:visible")).to_have_text("Roll back")

@@ -98,6 +98,9 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     pin = get_active_pin(environment)  # a deploy block on every release but the one that was rolled back to
     if pin is None or lookup.is_release(pin.deployment, version, commit):
         return ""
+    exempt_deployments = environment.deployments.filter(pk__in=pin.exempt_deployment_ids)
+    if any(lookup.is_release(deployment, version, commit) for deployment in exempt_deployments):
+        return ""
     version_requests = _list_covering_requests(pin, environment, version, commit)
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
         return ""

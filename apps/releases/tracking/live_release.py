@@ -26,7 +26,7 @@ from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.tracking.pin_approvals import is_redeployment_approved
 from apps.releases.verdicts import ROLLED_BACK, Verdict, clear_verdicts, list_release_verdicts
-from apps.timeline.audit_log import System, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release this recent counts as the latest
 
@@ -321,6 +321,20 @@ def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
     if is_roll_forward:
         rollback_marks = _list_local_rollback_marks(live)
         clear_verdicts(live, rollback_marks)
+
+
+def withdraw_rollback_marks(environment: Environment, rollback: Run) -> None:
+    """Clear the marks that an ineffective rollback set, and exempt those releases from its pin.
+
+    Other evidence against them stands. The caller holds the environment's lock.
+    """
+    marked = list(environment.deployments.filter(rolled_back_by__startswith=f"{format_run_label(rollback)} "))
+    marked_ids = [deployment.pk for deployment in marked]
+    environment.deployments.filter(pk__in=marked_ids).update(rolled_back_by="", rolled_back_for_incident=False)
+    environment.pins.filter(rollback_id=rollback.pk, lifted_at=None).update(exempt_deployment_ids=marked_ids)
+    for deployment in marked:
+        details = {"rollback": rollback.reference, **get_deployment_names(deployment)}
+        record_event(events.ROLLBACK_MARK_WITHDRAWN, deployment, details, by=SYSTEM, incident=rollback.incident_id)
 
 
 def _list_local_rollback_marks(deployment: Deployment) -> list[Verdict]:

@@ -42,7 +42,7 @@ from apps.releases.tracking.release_changes import (
     record_undone_rollout,
 )
 from apps.timeline.audit_log import SYSTEM, record_event
-from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProcessStatus
+from rollback_portal.sdk.capabilities.hosting import DependencyStatus, LiveRelease, ProcessStatus
 from rollback_portal.sdk.outcomes import sanitise_text
 
 MIN_OBSERVATION_INTERVAL = timedelta(seconds=5)  # a faster repeat is not a second observation
@@ -446,10 +446,23 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
     if live.dependencies is not None:
         failing_first = sorted(live.dependencies, key=lambda dependency: (not dependency.problem, dependency.name))
         set_fields["dependencies"] = [
-            {"name": sanitise_text(dependency.name), "problem": sanitise_text(dependency.problem)}
+            _serialize_dependency(dependency, stored_report, report.fetched_at)
             for dependency in failing_first[:MAX_STORED_PROCESSES]
         ]
     return {**always_stored, **set_fields}
+
+
+def _serialize_dependency(
+    dependency: DependencyStatus, stored_report: Mapping[str, Any], at: datetime
+) -> dict[str, str]:
+    """Return a data store's status, with when its latest outage began ("failed_at") and ended ("recovered_at")."""
+    name, problem = sanitise_text(dependency.name), sanitise_text(dependency.problem)
+    stored = next((store for store in stored_report.get("dependencies", ()) if store["name"] == name), {})
+    was_failing = "failed_at" in stored and "recovered_at" not in stored
+    if problem:
+        return {"name": name, "problem": problem, "failed_at": stored["failed_at"] if was_failing else at.isoformat()}
+    recovery = {"recovered_at": at.isoformat()} if was_failing else {}
+    return {**stored, "name": name, "problem": "", **recovery}
 
 
 def _serialize_processes(processes: Sequence[ProcessStatus]) -> dict[str, object]:

@@ -58,6 +58,19 @@ class IncidentContext:
 
 
 @dataclass(frozen=True)
+class DependencyContext:
+    """The dependencies that were failing during the window. `description` is empty if none was.
+
+    The release `may_be_cause` if a data store began to fail while it was live, as it would under too much load.
+    `is_repeat` means that an earlier observation was inconclusive because of a dependency too.
+    """
+
+    description: str = ""
+    may_be_cause: bool = False
+    is_repeat: bool = False
+
+
+@dataclass(frozen=True)
 class Evidence:
     """Everything that a verdict depends on. `samples` are in time order and include the baseline.
 
@@ -70,6 +83,7 @@ class Evidence:
     baseline_version: str = ""
     incidents: IncidentContext = IncidentContext()
     host_problem: str = ""
+    dependencies: DependencyContext = DependencyContext()
 
 
 @dataclass(frozen=True)
@@ -79,6 +93,8 @@ class Verdict(Verification):
     looks_faulty: bool = False
     may_have_other_cause: bool = False
     may_resolve: bool = False
+    found_regression: bool = False
+    had_failing_dependency: bool = False
 
 
 def decide(evidence: Evidence, now: datetime) -> Verdict:
@@ -91,12 +107,23 @@ def decide(evidence: Evidence, now: datetime) -> Verdict:
     # If another version was serving traffic, the samples can neither fail nor pass this release.
     measured_this_release = Status.OTHER_VERSION not in statuses
 
-    if measured_this_release and Status.FAILED in statuses:
+    found_regression = measured_this_release and Status.FAILED in statuses
+    is_clean = Status.PASSED in statuses and not _looks_faulty(assessments)
+    is_disturbed = evidence.dependencies.may_be_cause if is_clean else bool(evidence.dependencies.description)
+    if is_disturbed and (found_regression or now >= window.end):
+        return _build_dependency_verdict(evidence.dependencies, assessments, found_regression=found_regression)
+    if found_regression:
         details = _describe(assessments, explained={Status.FAILED})
         if incidents.may_explain_failure:
             reason = f"An incident began before this release, so the release may not be the cause. {details}"
-            return Verdict(VerificationState.INCONCLUSIVE, reason, looks_faulty=True, may_have_other_cause=True)
-        return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}")
+            return Verdict(
+                VerificationState.INCONCLUSIVE,
+                reason,
+                looks_faulty=True,
+                may_have_other_cause=True,
+                found_regression=True,
+            )
+        return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}", found_regression=True)
     if now < window.end:
         return Verdict(VerificationState.PENDING, _describe_progress(window, now))
 
@@ -124,6 +151,25 @@ def decide(evidence: Evidence, now: datetime) -> Verdict:
     return Verdict(VerificationState.VERIFIED, reason, coverage, may_resolve=_may_resolve(paths))
 
 
+def _build_dependency_verdict(
+    dependencies: DependencyContext, assessments: Sequence[Assessment], *, found_regression: bool
+) -> Verdict:
+    """Return an inconclusive verdict. It counts against the release only if a data store has failed under it twice."""
+    is_suspect = dependencies.may_be_cause and dependencies.is_repeat
+    if is_suspect:
+        explanation = "This happened in an earlier observation too, so the release may be the cause."
+    else:
+        explanation = "The release cannot be judged until its dependencies are healthy."
+    return Verdict(
+        VerificationState.INCONCLUSIVE,
+        f"{dependencies.description} {explanation} {_describe(assessments, explained={Status.FAILED})}".strip(),
+        looks_faulty=is_suspect or _looks_faulty(assessments),
+        may_have_other_cause=not is_suspect,
+        found_regression=found_regression,
+        had_failing_dependency=True,
+    )
+
+
 def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdict:
     """Return the verdict on a release that was replaced before its window ended."""
     elapsed = format_duration(max(replaced_at - evidence.window.start, timedelta()))
@@ -134,7 +180,7 @@ def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdi
         VerificationState.INCONCLUSIVE,
         f"{summary} {details}".strip(),
         looks_faulty=_looks_faulty(assessments),
-        may_have_other_cause=evidence.incidents.may_explain_failure,
+        may_have_other_cause=evidence.incidents.may_explain_failure or bool(evidence.dependencies.description),
     )
 
 

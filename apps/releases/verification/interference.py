@@ -1,4 +1,4 @@
-"""Finds what mixes other effects into a window: rollouts, traffic splits, rollbacks, maintenance and incidents."""
+"""Finds what disturbs a window: rollouts, traffic splits, rollbacks, maintenance, incidents and outages."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from apps.health.source_changes import find_last_change
 from apps.health.window import Window
 from apps.incidents.models import Incident
 from apps.incidents.release_evidence import select_impact_end
+from apps.releases import dependencies
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.verification.baseline import follows_failed_release
-from apps.releases.verification.decision import IncidentContext
+from apps.releases.verification.decision import DependencyContext, IncidentContext
 from apps.releases.verification.hooks import find_registered_blocker
 
 
@@ -99,3 +100,33 @@ def load_incident_context(observation: ReleaseObservation, window: Window) -> In
         previous_was_failing=observation.previous_was_failing,
         follows_failed_release=follows_failed_release(period),
     )
+
+
+def load_dependency_context(observation: ReleaseObservation, window: Window, now: datetime) -> DependencyContext:
+    """Report the dependencies that have failed since the window started."""
+    period = observation.live_period
+    failures = dependencies.list_failures(period.environment, window.start, now)
+    if not failures:
+        return DependencyContext()
+    # Ignore an outage during which a release has been verified, such as that of an optional data store.
+    passed = ReleaseObservation.objects.filter(
+        live_period__environment=period.environment_id, state=VerificationState.VERIFIED
+    )
+    failures = [failure for failure in failures if not passed.filter(started_at__gt=failure.started_at).exists()]
+    return DependencyContext(
+        description=" ".join(dict.fromkeys(failure.description for failure in failures)),
+        may_be_cause=any(failure.is_data_store and failure.started_at >= period.started_at for failure in failures),
+        is_repeat=period.observations.filter(had_failing_dependency=True).exists(),
+    )
+
+
+def find_awaited_outage(observation: ReleaseObservation, now: datetime) -> str:
+    """Like `find_blocker`, for the repeat of an observation that a failing dependency made inconclusive."""
+    period = observation.live_period
+    if observation.window:
+        return ""
+    previous = period.observations.exclude(finished_at=None).order_by("-finished_at").first()
+    if previous is None or not previous.had_failing_dependency:
+        return ""
+    failures = dependencies.list_failures(period.environment, now, now)
+    return next((f"the outage of {failure.subject}" for failure in failures if failure.ended_at is None), "")

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 
 from django.db import transaction
 
+from apps.core.clock import database_now
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
@@ -19,6 +20,7 @@ from apps.deployments.verification import VerificationState
 from apps.health.metrics import has_metric_source
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.window import MINUTE, Window
+from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, sampling, verdict_storage
 from apps.releases.verification.baseline import collect_baseline, find_previous_period
 from apps.releases.verification.decision import Verdict
@@ -212,7 +214,7 @@ def _evaluate_live(observation: ReleaseObservation, environment: Environment, no
         return _evaluate_complete(observation, window, now)
 
     # A rollout, rollback or maintenance would distort the samples, so start again once it has ended.
-    if blocker := interference.find_blocker(environment, now):
+    if blocker := interference.find_blocker(environment, now) or interference.find_awaited_outage(observation, now):
         _discard_window(observation)
         if now - observation.created_at > MAX_WAIT:
             return _build_inconclusive(f"Not observed, because {blocker} did not end within {MAX_WAIT.days} days.")
@@ -321,6 +323,7 @@ def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.
         threshold_percent=observation.live_period.environment.error_limit_percent,
         baseline_version=observation.baseline_version,
         incidents=interference.load_incident_context(observation, window),
+        dependencies=interference.load_dependency_context(observation, window, database_now()),
     )
 
 
@@ -343,6 +346,8 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
     is_still_live = period.ended_at is None
     if verdict.state == VerificationState.FAILED and is_still_live:
         handle_failure(period.deployment)
+    elif verdict.had_failing_dependency and is_still_live:
+        request_verification(period.deployment)
 
 
 def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> datetime:

@@ -26,6 +26,7 @@ from apps.deployments.verification import VerificationState
 from apps.health import metrics
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.window import Window
+from apps.releases import dependencies
 from apps.releases.tracking import host_polling
 from apps.releases.verification import observations, sampling
 
@@ -167,14 +168,16 @@ def _run_samplers(samplers: Sequence[Sampler]) -> Samples:
 
 
 def _store_check(pending: PendingSamples, now: datetime) -> None:
-    """Store a release's health samples and its verdict. Before storing a failure, confirm that it is still live."""
+    """Store a release's health samples and its verdict. Before storing a failure, rule out other causes."""
     observation = pending.observation
     samples = pending.future.result()
     verdict = observations.advance(observation, samples, now, defer_failure=True)  # stores any verdict but FAILED
     if verdict and verdict.state == VerificationState.FAILED:
         # The errors may come from a newer release, so ask the hosting provider what is live, and evaluate again.
         host_polling.poll_now(observation.live_period.environment)
-        observations.advance(observation, [], now)  # no new samples; a failure is now stored too
+        # They may also come from a database outage. If a worker is still reading it, decide when the lease expires.
+        if dependencies.check_databases(observation.live_period.environment):
+            observations.advance(observation, [], now)  # no new samples; a failure is now stored too
 
 
 def _store_reading(pending: PendingSamples, now: datetime) -> None:

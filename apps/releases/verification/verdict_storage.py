@@ -31,6 +31,8 @@ def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
     """End the observation, store its verdict on the deployment and write the audit event."""
     observation.state = verdict.state
     observation.reason = verdict.reason
+    observation.found_regression = verdict.found_regression
+    observation.had_failing_dependency = verdict.had_failing_dependency
     observation.finished_at = now
     observation.next_check_at = None
     observation.next_metrics_at = None

@@ -8,13 +8,20 @@ from apps.approvals.models import ApprovalRequest
 from apps.releases.targets.eligibility import TargetStatus
 from apps.rollbacks.models import Plan
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
+from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
-REMARK_CODES = (UNKNOWN_FINDING_CODE, PIPELINE_CODE, READ_FINDING_CODE, NEXT_ACTION_FINDING_CODE)
+REMARK_CODES = (
+    SUGGESTION_FINDING_CODE,
+    UNKNOWN_FINDING_CODE,
+    PIPELINE_CODE,
+    READ_FINDING_CODE,
+    NEXT_ACTION_FINDING_CODE,
+)
 NO_EVIDENCE_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.NO_EVIDENCE}"
 
 

@@ -47,6 +47,7 @@ from apps.rollbacks.planning.available_playbooks import (
     list_available,
     list_unavailable,
 )
+from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -156,6 +157,7 @@ class ProposalPage:
         facts = _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
         return {
             **build_summary_context(self.submission, [preview]),
+            **self._build_changes_context(preview),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": options,
@@ -175,6 +177,18 @@ class ProposalPage:
             "reservations": _list_conflicting_reservations(definition, incident, self.request),
             "dry_run_url": self._get_dry_run_url(preview),
         }
+
+    def _build_changes_context(self, preview: ProposalPreview) -> dict[str, object]:
+        """Return what changed before the incident, and whether the selected rollback is at odds with that."""
+        if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
+            return {}
+        recent_changes = list_recent_changes(self.incident)
+        suggestion = recent_changes.suggestion
+        if preview.target:
+            agrees = suggestion.agrees_with(preview.target, preview.source)
+        else:
+            agrees = suggestion.action == SuggestedAction.ROLL_BACK_CODE
+        return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
 
     def _list_target_options(self, definition: Definition, inputs: dict[str, object]) -> list[TargetOption]:
         """Return the selectable releases and, for a rollback, whether each fits the current database schema."""
@@ -272,7 +286,7 @@ def _get_default_target_id(targets: list[candidates.Target], incident: Incident,
     """Return the ID of the default target or, for a roll-forward, the first newer one not known to be bad."""
     if kind == "rollback":
         default = candidates.select_for_proposal(targets)
-        return str(default.deployment.pk) if default else ""
+        return str(default.deployment.pk) if default and may_be_default(incident, default.deployment) else ""
     live = incident.environment.live
     for target in targets:
         is_newer = live is None or target.deployment.deployed_at > live.deployed_at

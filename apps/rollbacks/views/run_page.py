@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from django.db.models import QuerySet, prefetch_related_objects
@@ -41,6 +41,7 @@ from apps.rollbacks.planning import formatting, schema_compatibility
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.recent_changes import find_suggestion_finding
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.planning.title import build_run_title, can_change_release
 from apps.rollbacks.progress.chart import ChartData, build_chart
@@ -63,6 +64,7 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
+from apps.rollbacks.verification import effectiveness
 from apps.timeline.live import stream
 from apps.timeline.models import Event
 
@@ -228,6 +230,7 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "fallback": find_fallback(rollback, run.plan, run.steps),
         "status_summary": _format_status_summary(run, blocker),
         "pin": _get_active_pin(rollback),
+        "effect": effectiveness.find_result(rollback),
         "step_approval_cards": _list_step_approval_cards(rollback, run.steps),
     }
     if failure:
@@ -278,9 +281,20 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
         "findings": [
             {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
         ],
+        "recent_changes": _load_recent_changes(rollback),
         "new_verdict": faulty_target_message,
         "is_stale": bool(faulty_target_message) or (is_pending and rollback.is_stale_in(rollback.environment)),
     }
+
+
+def _load_recent_changes(rollback: Rollback) -> dict[str, object]:
+    """Return the changes that the plan stores, for `rollbacks/_recent_changes.html`."""
+    finding = find_suggestion_finding(rollback.plan.findings)
+    if finding is None:
+        return {}
+    stored = finding["recent_changes"]
+    changes = [{**change, "at": datetime.fromisoformat(change["at"])} for change in stored["changes"]]
+    return {"changes": changes, "unknowns": stored["unknowns"], "is_contrary": finding["level"] != "ok"}
 
 
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}

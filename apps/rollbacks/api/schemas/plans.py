@@ -59,6 +59,30 @@ class PlanFinding(ResponseSchema):
     )
 
 
+class PlanChangeNote(ResponseSchema):
+    """A statement about one kind of change."""
+
+    kind: str = Field(description="`code`, `configuration`, `schema`, `flags` or `dependency`.")
+    text: str
+
+
+class PlanRecentChange(PlanChangeNote):
+    """A change before the incident, or a dependency's outage."""
+
+    at: str = Field(description="When it happened or was first seen, in RFC 3339 format.")
+
+
+class PlanRecentChanges(ResponseSchema):
+    """What had changed before the incident when the plan was built."""
+
+    suggested_action: str = Field(
+        description="`roll_back_code`, `restore_configuration`, `fix_dependency`, `repair_schema`, `turn_off_flags` "
+        "or `investigate`. The finding with the code `suggested_action` gives the reason."
+    )
+    changes: list[PlanRecentChange] = Field(description="Oldest first.")
+    unknowns: list[PlanChangeNote] = Field(description="What could have changed unseen.")
+
+
 class PlanDestructivePreview(ResponseSchema):
     """What approvers accept before a destructive step runs. Times are in RFC 3339 format, in UTC."""
 

@@ -31,6 +31,7 @@ from apps.rollbacks.api.schemas.plans import (
     PlanDestructivePreview,
     PlanFinding,
     PlanNextAction,
+    PlanRecentChanges,
     RollbackCodeChanges,
     RollbackDependentService,
     RollbackDeployment,
@@ -45,6 +46,7 @@ from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, SchemaVerdictSpec, load_plan
+from apps.rollbacks.planning.recent_changes import find_suggestion_finding
 from apps.rollbacks.planning.runner_availability import UnavailableRunner
 from apps.rollbacks.planning.schema_changes import find_read_time
 from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
@@ -52,6 +54,7 @@ from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.states import RollbackState
+from apps.rollbacks.verification.effectiveness import has_helped
 
 ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
 
@@ -174,6 +177,8 @@ class RollbackResponse(RollbackBase):
     risks: list[str] = Field(description="The risks that an approver must accept.")
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
     findings: list[PlanFinding]
+    recent_changes: PlanRecentChanges | None = Field(description="Null if it is hidden, and for a roll-forward.")
+    helped: bool | None = Field(description="Whether the failure ended after the switch. Null if that is not known.")
     next_actions: list[PlanNextAction]
     code_changes: RollbackCodeChanges | None = Field(description="Null if it replaces no release or is hidden.")
     dependent_services: list[RollbackDependentService]
@@ -220,6 +225,7 @@ class RollbackResponse(RollbackBase):
         toggles = list_active_toggles(rollback, plan, steps)
         reproposal = find_reproposal(rollback, plan)
         fallback = find_fallback(rollback, plan, steps)
+        suggestion = find_suggestion_finding(rollback.plan.findings) if may_see_code else None
         return cls(
             **dict(RollbackBase.from_run(rollback)),
             reason=rollback.reason,
@@ -235,6 +241,8 @@ class RollbackResponse(RollbackBase):
             risks=rollback.approval_request.risks,
             confirm=rollback.approval_request.confirm,
             findings=[PlanFinding.model_validate(finding) for finding in rollback.plan.findings],
+            recent_changes=PlanRecentChanges.model_validate(suggestion["recent_changes"]) if suggestion else None,
+            helped=has_helped(rollback),
             next_actions=[PlanNextAction.model_validate(note) for note in list_next_action_notes(plan["steps"])],
             code_changes=RollbackCodeChanges.find_for(rollback) if may_see_code else None,
             dependent_services=[RollbackDependentService.from_dependent(dependent) for dependent in dependents],

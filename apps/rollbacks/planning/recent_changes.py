@@ -1,0 +1,330 @@
+"""What changed before an incident, what is not known, and the action that follows. Calls no provider."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from enum import StrEnum
+from operator import attrgetter
+
+from apps.core.clock import database_now
+from apps.core.exceptions import InvalidInputError
+from apps.databases.baselines import POST_DEPLOY_WINDOW
+from apps.databases.evidence import Database, list_databases
+from apps.databases.observed_changes import ObservedChange, list_observed_changes
+from apps.deployments.history_models import LivePeriod
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.verification import VerificationState
+from apps.health.models import ReleaseObservation
+from apps.incidents.models import Incident
+from apps.incidents.page.situation import rank_suspects
+from apps.incidents.suspects import MAX_SUSPECT_AGE, Suspect
+from apps.releases.dependencies import DependencyFailure, list_failures
+from apps.releases.tracking.configuration import DeploymentChange, compare_deployments
+from apps.rollbacks import events
+from apps.rollbacks.planning.schema_changes import format_names
+from apps.rollbacks.planning.schema_compatibility import assess_live_release
+from apps.rollbacks.stored_types import Finding, StoredChange, StoredRecentChanges
+from apps.timeline.models import Event
+
+SUGGESTION_FINDING_CODE = "suggested_action"
+MAX_DETECTION_DELAY = timedelta(minutes=2)  # a failure can be seen before the change that caused it
+MAX_CHANGE_AGE = timedelta(days=1)  # older changes are listed only if they are the likely cause
+MAX_CHANGES_PER_SOURCE = 3
+RECOVERY_PERIOD = timedelta(minutes=10)  # errors and metrics outlast a dependency's outage
+
+
+class ChangeKind(StrEnum):
+    CODE = "code"
+    CONFIGURATION = "configuration"
+    SCHEMA = "schema"
+    FLAGS = "flags"
+    DEPENDENCY = "dependency"
+
+
+class SuggestedAction(StrEnum):
+    ROLL_BACK_CODE = "roll_back_code"
+    RESTORE_CONFIGURATION = "restore_configuration"
+    FIX_DEPENDENCY = "fix_dependency"
+    REPAIR_SCHEMA = "repair_schema"
+    TURN_OFF_FLAGS = "turn_off_flags"
+    INVESTIGATE = "investigate"
+
+
+TITLES = {
+    SuggestedAction.ROLL_BACK_CODE: "Roll back the code",
+    SuggestedAction.RESTORE_CONFIGURATION: "Restore the previous configuration",
+    SuggestedAction.FIX_DEPENDENCY: "Fix the dependency first",
+    SuggestedAction.REPAIR_SCHEMA: "Repair the schema",
+    SuggestedAction.TURN_OFF_FLAGS: "Turn off the flags",
+    SuggestedAction.INVESTIGATE: "No known change explains the failure",
+}
+
+
+@dataclass(frozen=True)
+class Change:
+    kind: ChangeKind
+    at: datetime
+    text: str
+
+
+@dataclass(frozen=True)
+class Unknown:
+    """Why a kind of change could have happened unseen."""
+
+    kind: ChangeKind
+    text: str
+
+
+@dataclass(frozen=True)
+class Suggestion:
+    action: SuggestedAction
+    reason: str
+
+    @property
+    def title(self) -> str:
+        return TITLES[self.action]
+
+    def agrees_with(self, target: Deployment, replaced: Deployment | None) -> bool:
+        """Return True if a rollback from `replaced` to `target` is consistent with the evidence."""
+        if target == replaced:  # the playbook keeps the release, and may well repair the data or turn off flags
+            return self.action != SuggestedAction.FIX_DEPENDENCY
+        if target.has_same_release(replaced):
+            return self.action == SuggestedAction.RESTORE_CONFIGURATION
+        return self.action == SuggestedAction.ROLL_BACK_CODE
+
+
+@dataclass(frozen=True)
+class RecentChanges:
+    """`changes` are oldest first. `suspect` is the likeliest deployment, even if something else is to blame."""
+
+    changes: Sequence[Change]
+    unknowns: Sequence[Unknown]
+    suggestion: Suggestion
+    suspect: Suspect | None
+
+    def as_finding(self, target: Deployment, replaced: Deployment | None) -> Finding:
+        """Return the finding that a plan stores. It is a warning if the plan does something else than is suggested."""
+        suggestion = self.suggestion
+        return Finding(
+            level="ok" if suggestion.agrees_with(target, replaced) else "warning",
+            code=SUGGESTION_FINDING_CODE,
+            text=f"{suggestion.title}. {suggestion.reason}",
+            recent_changes=StoredRecentChanges(
+                suggested_action=suggestion.action,
+                changes=[StoredChange(kind=row.kind, at=row.at.isoformat(), text=row.text) for row in self.changes],
+                unknowns=[{"kind": row.kind, "text": row.text} for row in self.unknowns],
+            ),
+        )
+
+
+@dataclass(frozen=True)
+class Rollout:
+    """A suspected deployment, and how it differs from the one that it replaced, if that is known."""
+
+    suspect: Suspect
+    change: DeploymentChange | None
+
+    @property
+    def changes_code(self) -> bool:
+        return self.change is None or self.change.is_build_changed
+
+    @property
+    def new_flags(self) -> list[str]:
+        earlier_flags = self.change.previous.flags if self.change else ()
+        return [flag for flag in self.suspect.deployment.flags if flag not in earlier_flags]
+
+    @property
+    def changes_configuration(self) -> bool:
+        return bool(self.change and self.change.is_configuration_changed)
+
+
+def find_suggestion_finding(findings: Sequence[Finding]) -> Finding | None:
+    """Return what `RecentChanges.as_finding` added to a plan. Roll-forwards and older plans have none."""
+    return next((finding for finding in findings if finding.get("code") == SUGGESTION_FINDING_CODE), None)
+
+
+def list_recent_changes(incident: Incident) -> RecentChanges:
+    """Return what changed in `incident.environment` before the incident, and which dependencies failed during it."""
+    environment = incident.environment
+    now = database_now()
+    since = incident.started_at - MAX_CHANGE_AGE
+    until = incident.started_at + MAX_DETECTION_DELAY
+    rollouts = _list_rollouts(incident)
+    cause = _select_cause(rollouts)
+    databases = list_databases(environment.pk)
+    migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
+    failures = list_failures(environment, incident.started_at - MAX_DETECTION_DELAY, now)
+    failures = [failure for failure in failures if failure.started_at <= (incident.resolved_at or now)]
+
+    listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]
+    changes = [change for rollout in listed for change in _iter_rollout_changes(rollout)]
+    changes += [Change(ChangeKind.SCHEMA, row.observed_at, _describe_migration(row)) for row in migrations]
+    changes += [Change(ChangeKind.DEPENDENCY, row.started_at, row.description) for row in failures]
+    suggestion = (
+        _suggest_for_dependencies(environment, failures, now)
+        or _suggest_for_schema(environment, databases, migrations)
+        or _suggest_for_rollout(incident, cause)
+    )
+    unknowns = list(_iter_unknowns(environment, databases, rollouts))
+    return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, cause.suspect if cause else None)
+
+
+def may_be_default(incident: Incident, target: Deployment) -> bool:
+    """Return False if the target would change the code, although only the configuration changed."""
+    live = incident.environment.live
+    if live is None or not live.is_configuration_change or target == live or target.has_same_release(live):
+        return True
+    cause = _select_cause(_list_rollouts(incident))
+    return _suggest_for_rollout(incident, cause).action != SuggestedAction.RESTORE_CONFIGURATION
+
+
+def require_matching_default(incident: Incident, target: Deployment) -> None:
+    """Raise `InvalidInputError` unless `may_be_default`."""
+    if not may_be_default(incident, target):
+        raise InvalidInputError(
+            "Only the configuration changed, and no earlier configuration is known to be good and available. "
+            "Correct the configuration, or select a target.",
+            field="target",
+            code="no_known_good_target",
+        )
+
+
+def _list_rollouts(incident: Incident) -> list[Rollout]:
+    """Return the deployments that preceded the failure: a named or stuck one first, and then the latest."""
+    suspects = rank_suspects(incident)
+    preferred_ids = (incident.suspect_id, incident.environment.desired_id)
+    preferred = [suspect for suspect in suspects if suspect.deployment.pk in preferred_ids]
+    earlier = []
+    for suspect in suspects:
+        is_first_time_live = suspect.deployment.served_at in (None, suspect.go_live.at)  # so it is not a rollback
+        tolerance = MAX_DETECTION_DELAY if is_first_time_live else timedelta()
+        if suspect not in preferred and suspect.go_live.at <= incident.started_at + tolerance:
+            earlier.append(suspect)
+    ranked = preferred + sorted(earlier, key=attrgetter("go_live.at"), reverse=True) or suspects[:1]
+    return [Rollout(suspect, _compare_with_predecessor(suspect)) for suspect in ranked[:MAX_CHANGES_PER_SOURCE]]
+
+
+def _compare_with_predecessor(suspect: Suspect) -> DeploymentChange | None:
+    """Compare the deployment with the one that it replaced before the incident. Either may have gone live again."""
+    deployment, at = suspect.deployment, suspect.go_live.at
+    periods = LivePeriod.objects.filter(environment=deployment.environment_id, started_at__lte=at)
+    replaced = periods.exclude(deployment=deployment).select_related("deployment").order_by("started_at").last()
+    if replaced is None:
+        return None
+    change = compare_deployments(replaced.deployment, deployment)
+    was_restored = any(row.went_live_at and row.went_live_at > at for row in (replaced.deployment, deployment))
+    if was_restored and change.is_build_changed and change.is_configuration_changed:
+        # A restored build can report the configuration that it runs with now, so use what was stored at the time.
+        names = tuple(deployment.changed_variables)
+        return replace(change, variables=names, is_configuration_changed=True if names else None)
+    return change
+
+
+def _select_cause(rollouts: Sequence[Rollout]) -> Rollout | None:
+    """Return the first rollout that is known to have changed something."""
+    return next((row for row in rollouts if row.changes_code or row.changes_configuration or row.new_flags), None)
+
+
+def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:
+    deployment, go_live = rollout.suspect.deployment, rollout.suspect.go_live
+    if not go_live.is_known:
+        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was already live when monitoring began.")
+    elif rollout.changes_code:
+        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was deployed.")
+    elif not rollout.changes_configuration:
+        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was deployed again.")
+    if rollout.change and rollout.changes_configuration:
+        names = format_names(rollout.change.variables) if rollout.change.variables else "The configuration"
+        yield Change(ChangeKind.CONFIGURATION, go_live.at, f"{names} changed.")
+    if deployment.migrations and rollout.changes_code:
+        names = format_names([migration["id"] for migration in deployment.migrations])
+        yield Change(ChangeKind.SCHEMA, go_live.at, f"{deployment.version} was registered with {names}.")
+    if rollout.new_flags:
+        yield Change(ChangeKind.FLAGS, go_live.at, f"{deployment.version} added {format_names(rollout.new_flags)}.")
+
+
+def _describe_migration(migration: ObservedChange) -> str:
+    other_count = migration.object_count - 1
+    names = f"{migration.names[0]} and {other_count} more" if other_count else migration.names[0]
+    return f"A {'breaking' if migration.may_break else 'compatible'} change to {names} was first seen."
+
+
+def _iter_unknowns(
+    environment: Environment, databases: Sequence[Database], rollouts: Sequence[Rollout]
+) -> Iterator[Unknown]:
+    if not rollouts:
+        yield Unknown(ChangeKind.CODE, "No deployment was recorded before the incident.")
+    latest_change = rollouts[0].change if rollouts else None
+    if latest_change is None or latest_change.is_configuration_changed is None:
+        text = "Neither the host nor the pipeline reported both configurations. A runner may be too old to do so."
+        yield Unknown(ChangeKind.CONFIGURATION, text)
+    if not databases:
+        yield Unknown(ChangeKind.SCHEMA, "No database is connected, so its migrations and outages are not seen.")
+    elif gap := next((database.gap for database in databases if database.gap), None):
+        yield Unknown(ChangeKind.SCHEMA, gap.describe(version=""))  # a database's own gap names no release
+    if "flags" in environment.connected_roles:
+        yield Unknown(ChangeKind.FLAGS, "A flag is seen only when it is registered with a release.")
+
+
+def _suggest_for_dependencies(
+    environment: Environment, failures: Sequence[DependencyFailure], now: datetime
+) -> Suggestion | None:
+    if ongoing := [failure.description for failure in failures if failure.ended_at is None]:
+        reason = f"{' '.join(dict.fromkeys(ongoing))} A rollback helps only if the release caused that."
+        return Suggestion(SuggestedAction.FIX_DEPENDENCY, reason)
+    recovered = [(failure.ended_at, failure.description) for failure in failures if failure.ended_at]
+    if not recovered:
+        return None
+    ended_at, description = max(recovered)
+    later_failures = ReleaseObservation.objects.filter(
+        live_period__environment=environment, state=VerificationState.FAILED, started_at__gte=ended_at
+    )
+    if now - ended_at > RECOVERY_PERIOD or later_failures.exists():
+        return None
+    return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
+
+
+def _suggest_for_schema(
+    environment: Environment, databases: Sequence[Database], migrations: Sequence[ObservedChange]
+) -> Suggestion | None:
+    """Blame a migration that breaks the live release, unless it may be that release's own."""
+    live = environment.live
+    breaking = [migration for migration in migrations if migration.may_break]
+    if live is None or environment.live_since is None or not breaking:
+        return None
+    is_next_release_due = any(database.source and database.source.deploying_since for database in databases)
+    is_just_after_go_live = breaking[-1].observed_at < environment.live_since + POST_DEPLOY_WINDOW
+    if is_just_after_go_live and not is_next_release_due and not live.has_passed_verification:
+        return None
+    names = [assessed.change.name for assessed in assess_live_release(live).breaking_changes]
+    if not names:
+        return None
+    return Suggestion(
+        SuggestedAction.REPAIR_SCHEMA,
+        f"{format_names(names)} changed after {live.version} went live, and may break it and older releases. "
+        "Revert the migration, or deploy the release that it belongs to.",
+    )
+
+
+def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestion:
+    if cause is None:
+        return Suggestion(SuggestedAction.INVESTIGATE, "No change of code or configuration is known.")
+    deployment = cause.suspect.deployment
+    is_named = deployment.pk == incident.suspect_id
+    if not is_named and incident.started_at - cause.suspect.go_live.at > MAX_SUSPECT_AGE:
+        reason = f"No deployment is known in the {MAX_SUSPECT_AGE.days} days before it, so a rollback may not help."
+        return Suggestion(SuggestedAction.INVESTIGATE, reason)
+    follows_failure = cause.change is not None and cause.change.previous.has_failed_verification
+    is_attempted_fix = follows_failure and not deployment.has_proven_build
+    if not cause.changes_code and not is_attempted_fix:
+        reason = f"The code of {deployment.version} did not change, so an older release is unlikely to help."
+        if cause.changes_configuration:
+            return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, reason)
+        if cause.new_flags:
+            return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason)
+    ineffective_rollbacks = Event.objects.for_incident(incident.pk).filter(kind=events.DID_NOT_HELP.name)
+    if deployment.rolled_back_to_id and not deployment.rolled_back_by and ineffective_rollbacks.exists():
+        return Suggestion(SuggestedAction.INVESTIGATE, f"Rolling back {deployment.version} did not help.")
+    return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)

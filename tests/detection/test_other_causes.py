@@ -1,0 +1,211 @@
+"""A failure that the code did not cause, from the trigger to the proposal and the deploy gate."""
+
+from datetime import timedelta
+
+import pytest
+from django.db.models import F
+from django.utils import timezone
+
+from apps.accounts.visibility import FULL_VISIBILITY
+from apps.approvals.rule_lifecycle import create_rule
+from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.databases import reading
+from apps.databases.models import SchemaSource
+from apps.deployments.models import Dependency, Deployment, Environment
+from apps.detection import events
+from apps.incidents.models import Incident
+from apps.readiness.deploy_gate import evaluate_gate
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from rollback_portal.client.impact import iter_impact_lines
+from tests.accounts.conftest import sign_in
+from tests.databases.conftest import ADD_COUPON, DROP_NOTE, allow_loopback, postgres, scratch_connection
+from tests.deployments.conftest import make_api_client
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.detection.support.failed_verification import fail
+from tests.incidents.factories import IncidentFactory
+from tests.rollbacks.conftest import get_deployment_id
+from tests.rollbacks.support.rolled_back_releases import list_preselected_targets, post_proposal
+
+__all__ = ["allow_loopback", "postgres", "scratch_connection"]
+
+
+@pytest.fixture
+def database(calm_scenario, postgres):
+    """A database whose last read succeeded."""
+    postgres.connect(calm_scenario.environment)
+    reading.read_now(calm_scenario.environment)
+    return postgres
+
+
+def trigger(scenario, watch):
+    pre_approve(scenario, watch)
+    file_reports(scenario)
+    poll_watch_now(watch)
+    return Rollback.objects.first()
+
+
+def get_changes(scenario, rollback):
+    return make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["recent_changes"]
+
+
+def assert_waits(scenario, rollback, action):
+    assert rollback.state == "awaiting_approval"
+    assert get_changes(scenario, rollback)["suggested_action"] == action
+    assert Event.objects.filter(kind=events.AUTO_START_DENIED.name, incident=rollback.incident_id).count() == 1
+
+
+def get_next_step(scenario):
+    return sign_in(scenario.rae).get(Incident.objects.active().get().get_absolute_url()).context["situation"].next
+
+
+def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scenario, watch, database):
+    database.disconnect()
+
+    rollback = trigger(calm_scenario, watch)
+
+    assert_waits(calm_scenario, rollback, "fix_dependency")
+    changes = get_changes(calm_scenario, rollback)
+    assert [change["kind"] for change in changes["changes"]] == ["code", "flags", "dependency"]
+    outage = changes["changes"][-1]["text"]
+    browser = sign_in(calm_scenario.ava)
+    form_url = f"/rollbacks/new/?incident={rollback.incident_id}"
+    assert outage in browser.get(rollback.get_absolute_url()).text
+    assert outage in browser.get(rollback.incident.get_absolute_url()).text
+    assert outage in sign_in(calm_scenario.rae).get(form_url).text
+    assert outage in ApprovalMessage([rollback.approval_request]).render(FULL_VISIBILITY)
+    assert outage in "\n".join(iter_impact_lines({"recent_changes": changes}))
+    assert (get_next_step(calm_scenario).title, get_next_step(calm_scenario).url) == ("Fix the dependency first", "")
+
+
+def test_failed_verification_waits_for_a_person_during_a_database_outage(calm_scenario, watch, database):
+    pre_approve(calm_scenario, watch)
+    fail(calm_scenario.bad)
+    database.disconnect()
+    poll_watch_now(watch)
+    assert_waits(calm_scenario, Rollback.objects.get(), "fix_dependency")
+
+
+def test_waiver_starts_nothing_during_a_database_outage(calm_scenario, watch, database):
+    create_rule(calm_scenario.organisation, by=SYSTEM, rule_input={"name": "Waiver", "kinds": ["rollback.start"]})
+    database.disconnect()
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"
+
+
+def test_database_that_has_just_recovered_still_makes_it_wait(calm_scenario, watch, database):
+    database.disconnect()
+    reading.read_now(calm_scenario.environment)
+    database.reconnect()
+    assert_waits(calm_scenario, trigger(calm_scenario, watch), "fix_dependency")
+
+
+def test_earlier_outage_does_not_make_it_wait(calm_scenario, watch, database):
+    an_hour_ago = timezone.now() - timedelta(hours=1)
+    SchemaSource.objects.update(unreachable_since=an_hour_ago, recovered_at=an_hour_ago)
+    assert trigger(calm_scenario, watch).approved_at
+
+
+def test_database_that_cannot_be_checked_is_unknown_and_not_failing(calm_scenario, watch, database, monkeypatch):
+    def deny(connection):
+        raise reading.ProviderError("The runner is offline.")
+
+    monkeypatch.setattr(reading, "_read_catalogue", deny)
+    changes = get_changes(calm_scenario, trigger(calm_scenario, watch))
+    assert changes["suggested_action"] == "roll_back_code"
+    assert "schema" in [unknown["kind"] for unknown in changes["unknowns"]]
+
+
+def test_nothing_starts_while_a_worker_is_reading_the_database(calm_scenario, watch, database):
+    SchemaSource.objects.update(claimed_until=timezone.now() + timedelta(minutes=1))
+    assert trigger(calm_scenario, watch) is None
+    SchemaSource.objects.update(claimed_until=None)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().approved_at
+
+
+@pytest.mark.parametrize(("migration", "action"), [(DROP_NOTE, "repair_schema"), (ADD_COUPON, "roll_back_code")])
+def test_migration_that_runs_before_its_release_is_listed(calm_scenario, watch, database, migration, action):
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(verification_state="verified")
+    database.migrate(migration)
+    changes = get_changes(calm_scenario, trigger(calm_scenario, watch))
+    assert (changes["changes"][-1]["kind"], changes["suggested_action"]) == ("schema", action)
+
+
+@pytest.mark.parametrize(("name", "waits"), [("production", True), ("staging", False)])
+def test_incident_of_an_upstream_service_counts_in_the_same_tier(calm_scenario, watch, name, waits):
+    organisation = calm_scenario.organisation
+    upstream = ServiceFactory(organisation=organisation, name="Ledger")
+    Dependency.objects.create(organisation=organisation, service=calm_scenario.bad.service, internal_service=upstream)
+    IncidentFactory(environment=EnvironmentFactory(service=upstream, name=name, kind=name))
+
+    rollback = trigger(calm_scenario, watch)
+
+    assert (rollback.approved_at is None) is waits
+    assert upstream.name not in str(rollback.plan.findings)
+
+
+def test_old_release_is_not_blamed(calm_scenario, watch):
+    age = timedelta(days=10)
+    times = {name: F(name) - age for name in ("deployed_at", "served_at", "went_live_at", "already_live_at")}
+    Deployment.objects.update(**times)
+    rollback = trigger(calm_scenario, watch)
+    assert_waits(calm_scenario, rollback, "investigate")
+    assert [unknown.kind for unknown in list_recent_changes(rollback.incident).unknowns][-2:] == ["schema", "flags"]
+
+
+@pytest.fixture
+def older_release(calm_scenario):
+    """Make the live deployment a change of ALLOWED_HOSTS in the previous one's build, and return an older build."""
+    Deployment.objects.update(commit="abc1234", flags=[])
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(
+        env_changes=["ALLOWED_HOSTS"], is_configuration_change=True, has_proven_build=True
+    )
+    reference = get_deployment_id(calm_scenario, "v2.30.3")
+    return DeploymentFactory(environment=calm_scenario.environment, reference=reference, hours_ago=200, good=True)
+
+
+@pytest.mark.parametrize("fails_verification", [False, True])
+def test_configuration_is_restored_only_by_a_person(calm_scenario, watch, older_release, fails_verification):
+    if fails_verification:
+        pre_approve(calm_scenario, watch)
+        fail(calm_scenario.bad)
+        poll_watch_now(watch)
+    rollback = Rollback.objects.get() if fails_verification else trigger(calm_scenario, watch)
+
+    assert_waits(calm_scenario, rollback, "restore_configuration")
+    assert rollback.target == calm_scenario.good
+    change = get_changes(calm_scenario, rollback)["changes"][-1]
+    assert (change["kind"], change["text"]) == ("configuration", "ALLOWED_HOSTS changed.")
+    assert get_next_step(calm_scenario).target.deployment == calm_scenario.good
+
+    assert calm_scenario.run(calm_scenario.approve(rollback)).state == "succeeded"
+    kinds = [change.kind for change in list_recent_changes(Incident.objects.active().get()).changes]
+    assert kinds.count("configuration") == 1
+    environment = Environment.objects.get(pk=rollback.environment_id)
+    assert evaluate_gate(environment.service, environment, "v2.30.4", "abc1234").passes
+
+
+def test_older_build_is_never_the_default_after_a_configuration_change(calm_scenario, watch, older_release):
+    Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)  # so it is not eligible
+
+    assert trigger(calm_scenario, watch) is None
+
+    assert Event.objects.filter(kind=events.PROPOSAL_FAILED.name).exists()
+    assert get_next_step(calm_scenario).target is None
+    calm_scenario.incident = Incident.objects.active().get()
+    assert list_preselected_targets(calm_scenario) == []
+    assert post_proposal(calm_scenario).json()["code"] == "no_known_good_target"
+    findings = post_proposal(calm_scenario, target=str(older_release.pk)).json()["findings"]
+    assert (findings[0]["code"], findings[0]["level"]) == ("suggested_action", "warning")
+
+
+def test_new_flag_in_the_same_build_is_to_be_turned_off(calm_scenario, watch, older_release):
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(
+        env_changes=[], is_configuration_change=False, flags=["new-share-links"]
+    )
+    assert_waits(calm_scenario, trigger(calm_scenario, watch), "turn_off_flags")

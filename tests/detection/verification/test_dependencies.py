@@ -1,0 +1,95 @@
+"""Verification while a dependency is failing."""
+
+import pytest
+
+from apps.health.models import ReleaseObservation
+from apps.health.window import MINUTE
+from apps.releases import dependencies
+from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
+from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.live_sync import _serialize_dependency
+from rollback_portal.sdk.capabilities.hosting import DependencyStatus
+
+
+class DataStore:
+    """A Compose data store, which the host reports on before each poll."""
+
+    def __init__(self, team):
+        self.team = team
+        self.report = {}
+        self.problem = ""
+
+    def publish(self):
+        store = _serialize_dependency(DependencyStatus("db", self.problem), self.report, self.team.now)
+        self.report = {"at": self.team.now.isoformat(), "dependencies": [store]}
+        self.team.configure(host_report=self.report)
+
+    def set(self, problem, *, status):
+        self.problem, self.team.site.status = problem, status
+
+
+@pytest.fixture
+def store(team, monkeypatch):
+    store = DataStore(team)
+    poll = team.poll
+    monkeypatch.setattr(team, "poll", lambda: (store.publish(), poll()))
+    return store
+
+
+def list_states():
+    return list(ReleaseObservation.objects.order_by("created_at").values_list("state", flat=True))
+
+
+@pytest.mark.parametrize(("status_afterwards", "state"), [(200, "verified"), (500, "failed")])
+def test_regression_during_an_outage_is_inconclusive_and_repeated(team, store, status_afterwards, state):
+    release = team.deploy("v1")
+    store.set("is unhealthy", status=500)
+
+    waiting = team.run(release, seconds=180)
+    assert list_states() == ["inconclusive", "pending"]
+    assert waiting.reason == "Waiting for the outage of the data store “db” to end."
+    assert not get_eligibility(release).is_excluded
+
+    store.set("", status=status_afterwards)
+    assert team.run(release, seconds=180).state == state
+
+
+def test_release_under_which_a_store_keeps_failing_is_not_verified(team, store):
+    release = team.deploy("v1")
+    for _ in range(2):
+        team.run(release, seconds=45)
+        store.set("is restarting", status=200)
+        team.run(release, seconds=15)
+        store.set("", status=200)
+        team.run(release, seconds=105)
+    assert list_states()[:2] == ["inconclusive", "inconclusive"]
+    assert get_eligibility(release).status == "possibly_faulty"
+
+
+def test_store_that_is_always_stopped_does_not_prevent_verdicts(team, store):
+    store.set("has exited with code 0", status=200)
+    team.poll()
+    assert team.run(team.deploy("v1"), seconds=150).state == "verified"
+    team.site.status = 500
+    assert team.run(team.deploy("v2")).state == "failed"
+
+
+def test_stale_report_is_not_an_ongoing_outage(team, store):
+    store.set("is unhealthy", status=200)
+    store.publish()
+    team.environment.refresh_from_db()
+    (failure,) = dependencies.list_failures(team.environment, team.now - MINUTE, team.now + 10 * MINUTE)
+    assert failure.ended_at == team.now
+
+
+def test_database_is_read_before_a_failure_is_stored(team, monkeypatch):
+    outages = []
+
+    def read_now(environment):
+        outages.append(DependencyFailure("the database", team.now, problem="is unreachable"))
+        return True
+
+    monkeypatch.setattr(dependencies._database_monitor, "get", lambda: DatabaseMonitor(lambda _: outages, read_now))
+    team.site.status = 500
+    team.run(team.deploy("v1"))
+    assert list_states() == ["inconclusive", "pending"]

@@ -1,0 +1,117 @@
+"""Whether a rollback helped, and what that unblocks."""
+
+from datetime import timedelta
+
+import pytest
+
+from apps.core.clock import frozen_at
+from apps.deployments import events as deployment_events
+from apps.deployments import lifecycle
+from apps.health.models import ProbeRound, ReleaseObservation
+from apps.readiness.deploy_gate import evaluate_gate
+from apps.releases.marking import mark_unfit
+from apps.releases.verdicts import get_verdict
+from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.rollbacks.verification import effectiveness
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from tests.accounts.conftest import sign_in
+from tests.detection.support.failed_verification import add_person
+from tests.rollbacks.conftest import ONLY_HOSTING
+
+
+@pytest.fixture
+def run(scenario):
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    assert run.state == "succeeded"
+    return run
+
+
+def probe(run, start, end, *, failing=""):
+    """Store a round every ten seconds between two offsets from the run's approval. `failing` is a path."""
+    for seconds in range(start, end, 10):
+        ProbeRound.objects.create(
+            organisation=run.organisation,
+            environment=run.environment,
+            at=run.approved_at + timedelta(seconds=seconds),
+            requests=2,
+            failures=int(bool(failing)),
+            paths={path: {"requests": 1, "failures": int(path == failing)} for path in ("/", "/cart")},
+        )
+
+
+def assess(run, minutes=20):
+    with frozen_at(run.approved_at + timedelta(minutes=minutes)):
+        effectiveness.assess_due()
+    return effectiveness.has_helped(run)
+
+
+def passes_gate(scenario, version="v2.31.0"):
+    return evaluate_gate(scenario.environment.service, scenario.environment, version).passes
+
+
+def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run):
+    probe(run, -120, 400, failing="/")
+    probe(run, 400, 600)  # someone has fixed the real cause
+    assert assess(run, minutes=2) is None
+    assert not passes_gate(scenario)
+
+    assert assess(run) is False
+    assess(run)
+
+    scenario.bad.refresh_from_db()
+    assert get_verdict(scenario.bad) is None
+    assert passes_gate(scenario)
+    assert not passes_gate(scenario, "v2.32.0")
+    assert Event.objects.filter(kind=deployment_events.ROLLBACK_MARK_WITHDRAWN.name).count() == 1
+    assert list_recent_changes(scenario.incident).suggestion.action == "investigate"
+    feed = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text.partition('id="timeline"')[2]
+    assert "did not help" in feed
+    for page in (run, scenario.incident):
+        assert f"{run.reference} did not help" in sign_in(scenario.rae).get(page.get_absolute_url()).text
+
+
+def test_known_bad_mark_stands(scenario, run):
+    mark_unfit(scenario.bad, by=add_person(scenario.environment, "admin"), reason="It corrupts carts.")
+    probe(run, -120, 400, failing="/")
+    assert assess(run) is False
+    assert not passes_gate(scenario)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "helped"), [("/", "", True), ("/", "/cart", True), ("", "/", None), ("/", None, None)]
+)
+def test_release_stays_blocked_unless_the_same_failure_continues(scenario, run, before, after, helped):
+    probe(run, -120, 0, failing=before)
+    if after is not None:
+        probe(run, 0, 400, failing=after)
+    assert assess(run) is helped
+    assert effectiveness.find_result(run)
+    assert not passes_gate(scenario)
+
+
+def test_slow_start_of_the_target_is_not_the_same_failure(scenario, run):
+    probe(run, -120, 120, failing="/")
+    probe(run, 120, 400)
+    assert assess(run) is True
+
+
+def test_failure_after_a_change_to_the_monitoring_unblocks_nothing(scenario, run):
+    lifecycle.change_environment(scenario.environment, by=SYSTEM, public_url=f"{scenario.environment.public_url}/x")
+    probe(run, -120, 400, failing="/")
+    assert assess(run) is None
+    assert not passes_gate(scenario)
+
+
+@pytest.mark.parametrize(("minutes_later", "helped"), [(3, False), (18, None)])
+def test_regression_in_both_releases_shows_that_it_did_not_help(scenario, run, minutes_later, helped):
+    for deployment, minutes in ((scenario.bad, -1), (scenario.good, minutes_later)):
+        ReleaseObservation.objects.create(
+            organisation=run.organisation,
+            live_period=deployment.live_periods.latest("started_at"),
+            created_at=run.approved_at,
+            finished_at=run.approved_at + timedelta(minutes=minutes),
+            state="inconclusive",
+            found_regression=True,
+        )
+    assert assess(run) is helped
