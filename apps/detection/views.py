@@ -65,7 +65,7 @@ def create_watch(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     form = WatchForm(request.POST if request.method == "POST" else None, person=request.person)
     if form.is_valid() and form.create(request.person):
-        messages.success(request, "Monitoring enabled. A rollback will be proposed when a trigger is met.")
+        messages.success(request, "Monitoring enabled.")
         return redirect("detection:automatic_rollbacks")
     return _render_form(request, "detection/new_watch.html", form)
 

@@ -23,6 +23,7 @@ from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_l
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
+PARTIAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} The schema page has SQL for some of the changes."
 LIVE_RELEASE_FIX = "Finish the deployment, reverse its migrations, or record the objects that the release does not use."
 LIVE_RELEASE_CAUSE_PREFIX = "schema_changed_under_live:"
 NO_EVIDENCE_FIX = "Connect the Postgres database, report migrations with each deployment, or record that there is none."
@@ -61,7 +62,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     has_known_incompatibility = not verdict.is_satisfied
     if has_known_incompatibility:
         deduplication_key = _get_incompatibility_cause(environment, current_deployment)
-        fix = Fix(REPAIR_FIX if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
+        repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
+        fix = Fix(repair_fix if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
     elif unreadable_database is None:
         yield from _check_without_known_risk(environment, verdict, url)
