@@ -1,17 +1,21 @@
 """A schema repair as a step of a plan: who may start it, what it does to a real database, and how it fails."""
 
+from dataclasses import replace
+
 import psycopg
 import pytest
 
 from apps.accounts.models import Role
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import Rule
+from apps.approvals.requests.votes import list_statements
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.schedule import get_due_sources
 from apps.deployments.models import Environment
 from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import builder, repair_step
@@ -54,7 +58,7 @@ def prepare(scenario, playbook=NO_APPROVAL_PLAYBOOK, **options):
 
 def approve(rollback, person):
     request = rollback.approval_request
-    ballot = Ballot("approve", rollback.plan_hash, accepts=request.losses, confirm=request.confirm)
+    ballot = Ballot("approve", rollback.plan_hash, accepts=list_statements(request), confirm=request.confirm)
     lifecycle.vote_on_run(rollback, ballot, by=person)
     rollback.refresh_from_db()
     return rollback
@@ -78,7 +82,8 @@ def test_approved_step_lets_the_old_code_insert(scenario, release_with, postgres
     plan = load_plan(rollback)
     assert [step["action"] for step in plan["steps"]] == ["run_verified_script", "rollback"]
     assert plan["steps"][0]["parameters"]["script"] == SQL
-    assert (plan["schema"]["met"], plan["schema"]["repair"]["step"], plan["losses"]) == (True, 1, [EFFECT])
+    assert (plan["schema"]["met"], plan["schema"]["repair"]["step"], plan["risks"]) == (True, 1, [EFFECT])
+    assert plan["losses"] == []
     assert rollback.title == "Roll back portal production to v2.31.0"
     assert proposals.prepare_replan(rollback, by=scenario.rae).draft.steps == plan["steps"]
     with pytest.raises(psycopg.errors.NotNullViolation):
@@ -121,6 +126,18 @@ def test_remaining_change_must_still_be_accepted(scenario, release_with):
     assert plan["steps"][0]["parameters"]["script"] == SQL.replace("currency", "{target.version}")
     assert (plan["schema"]["met"], plan["schema"]["repair"]["is_complete"]) == (False, False)
     assert "v2.31.0 may fail against the current database, which has changes to orders.note" in plan["losses"]
+
+
+def test_approvers_of_the_repair_are_predicted_when_planning_times_out(scenario, release_with):
+    release_with(REQUIRE_CURRENCY, role="database")
+    preview = ProposalPreview.from_draft(*prepare(scenario))
+    assert replace(preview, draft=None).policy.required_approvers == preview.policy.required_approvers
+
+
+def test_plan_without_the_step_says_that_it_runs_no_sql(scenario, release_with):
+    release_with(REQUIRE_CURRENCY, role="database")
+    rollback = proposals.propose(*prepare(scenario, repair_schema=False))
+    assert "data-repair-omitted" in sign_in(scenario.rae).get(rollback.get_absolute_url()).content.decode()
 
 
 def test_repair_never_runs_without_a_second_person(scenario, release_with):

@@ -34,6 +34,7 @@ from apps.rollbacks.planning.read_policy import (
     NOT_STARTED_MESSAGE,
     find_steps_with_custom_inputs,
 )
+from apps.rollbacks.planning.repair_step import predict_repair_step
 from apps.rollbacks.planning.target_check import require_available_target
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
@@ -97,7 +98,8 @@ class ProposalPreview:
         incident = scope.focus_on(self.incident, self.environment)  # a copy with this environment as its primary one
         replaced_release = self.source
         reverted = get_reverted_changes(replaced_release, self.target)
-        return predict_start_policy(incident, self.definition, self.revision.number, self.inputs, reverted)
+        definition = predict_repair_step(self.definition) if self.repair_schema else self.definition
+        return predict_start_policy(incident, definition, self.revision.number, self.inputs, reverted)
 
     @property
     def losses(self) -> Sequence[str]:

@@ -57,14 +57,20 @@ def add_repair_step(definition: Definition, environment: Environment, verdict: S
     return replace(definition, steps=tuple(steps)), index + 1
 
 
+def predict_repair_step(definition: Definition) -> Definition:
+    """Return the playbook with a repair that has no SQL yet, to predict its approvers without a plan."""
+    return replace(definition, steps=(ActionStep(name=STEP_NAME, role=ROLE, action=ACTION), *definition.steps))
+
+
 def describe_repair_step(steps: Sequence[StepSpec], verdict: SchemaVerdict) -> None:
-    """Replace the warnings about an arbitrary script with the known effect. The step keeps its risk and approvers."""
+    """Replace the warnings about an arbitrary script with the known effect. The step stays destructive."""
     if verdict.repair_step is None:
         return
     spec = steps[verdict.repair_step - 1]
     spec["repairs_schema"] = True
     spec["airlock"] = {}
-    spec["lost"] = verdict.repair.effect
+    spec["lost"] = ""
+    spec["risks"] = [verdict.repair.effect]
     spec["undo"] = "Manually, with the SQL under “Database compatibility”."
 
 
