@@ -2837,7 +2837,9 @@ CREATE TABLE public.databases_schemacomparison (
     organisation_id uuid NOT NULL,
     earlier_id uuid NOT NULL,
     present_id uuid NOT NULL,
-    changes jsonb NOT NULL
+    changes jsonb NOT NULL,
+    rules_version smallint DEFAULT 0 NOT NULL,
+    CONSTRAINT databases_schemacomparison_rules_version_check CHECK ((rules_version >= 0))
 );
 
 CREATE TABLE public.databases_schemaexemption (
@@ -2882,7 +2884,15 @@ CREATE TABLE public.databases_schemasource (
     queued_connection_version integer NOT NULL,
     next_read_at timestamp with time zone NOT NULL,
     claimed_until timestamp with time zone,
+    is_unreachable boolean DEFAULT false NOT NULL,
+    unreachable_since timestamp with time zone,
+    recovered_at timestamp with time zone,
+    recent_changes jsonb DEFAULT '[]'::jsonb NOT NULL,
+    gate_passed_at timestamp with time zone,
+    gate_pass_count smallint DEFAULT 0 NOT NULL,
+    gate_deployment_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     CONSTRAINT databases_schemasource_failure_count_check CHECK ((failure_count >= 0)),
+    CONSTRAINT databases_schemasource_gate_pass_count_check CHECK ((gate_pass_count >= 0)),
     CONSTRAINT databases_schemasource_queued_connection_version_check CHECK ((queued_connection_version >= 0))
 );
 
@@ -2961,6 +2971,9 @@ CREATE TABLE public.deployments_deployment (
     passed_verification boolean DEFAULT false NOT NULL,
     adverse_evidence_at timestamp with time zone,
     failed_previous_attempt boolean DEFAULT false NOT NULL,
+    configuration character varying(200) DEFAULT ''::character varying NOT NULL,
+    is_configuration_change boolean DEFAULT false NOT NULL,
+    has_proven_build boolean DEFAULT false NOT NULL,
     CONSTRAINT deployments_deployment_verification_attempt_check CHECK ((verification_attempt >= 0)),
     CONSTRAINT times_are_plausible CHECK ((((deployed_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (deployed_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((served_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (served_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((went_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (went_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((already_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (already_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))),
     CONSTRAINT verification_state_is_known CHECK (((verification_state)::text = ANY ((ARRAY[''::character varying, 'pending'::character varying, 'verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))
@@ -3052,6 +3065,8 @@ CREATE TABLE public.deployments_liveperiod (
     deployment_id uuid NOT NULL,
     started_at timestamp with time zone NOT NULL,
     ended_at timestamp with time zone,
+    verification_minutes smallint,
+    CONSTRAINT deployments_liveperiod_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT live_period_ends_after_start CHECK ((ended_at >= started_at))
 );
 
@@ -3093,6 +3108,7 @@ CREATE TABLE public.deployments_pin (
     since timestamp with time zone NOT NULL,
     lifted_at timestamp with time zone,
     holds boolean,
+    exempt_deployment_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     CONSTRAINT times_are_plausible CHECK (((since >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (since <= '2200-01-01 00:00:00+00'::timestamp with time zone)))
 );
 
@@ -3200,6 +3216,7 @@ CREATE TABLE public.detection_alert (
     reported_at timestamp with time zone,
     suppressed_by character varying(200) DEFAULT ''::character varying NOT NULL,
     observed_at timestamp with time zone,
+    series character varying(200) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT firing_alert_has_incident_or_reason CHECK (((incident_id IS NOT NULL) OR (ended_at IS NOT NULL) OR (NOT ((outcome)::text = 'incident'::text)))),
     CONSTRAINT times_are_plausible CHECK ((((began_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (began_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((ended_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (ended_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((reported_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (reported_at <= '2200-01-01 00:00:00+00'::timestamp with time zone))))
 );
@@ -3247,6 +3264,8 @@ CREATE TABLE public.detection_releaseobservation (
     next_metrics_at timestamp with time zone,
     attempt integer DEFAULT 0 NOT NULL,
     extension_seconds integer DEFAULT 0 NOT NULL,
+    found_regression boolean DEFAULT false NOT NULL,
+    had_failing_dependency boolean DEFAULT false NOT NULL,
     CONSTRAINT detection_releaseobservation_attempt_check CHECK ((attempt >= 0)),
     CONSTRAINT detection_releaseobservation_extension_seconds_check CHECK ((extension_seconds >= 0)),
     CONSTRAINT finished_observation_has_a_verdict CHECK ((((finished_at IS NULL) AND ((state)::text = 'pending'::text)) OR ((finished_at IS NOT NULL) AND ((state)::text = ANY ((ARRAY['verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))))
@@ -8232,6 +8251,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('contenttypes', '0001_initial', now()),
     ('contenttypes', '0002_remove_content_type_name', now()),
     ('databases', '0001_schema_snapshots', now()),
+    ('databases', '0002_outages_and_gate_reads', now()),
     ('deployments', '0001_initial', now()),
     ('deployments', '0001_tables', now()),
     ('deployments', '0002_freezes', now()),
@@ -8272,6 +8292,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0029_verification_evidence', now()),
     ('deployments', '0030_monitoring_settings', now()),
     ('deployments', '0031_standing_evidence', now()),
+    ('deployments', '0032_configuration_changes', now()),
+    ('deployments', '0033_live_period_window', now()),
+    ('deployments', '0034_pin_exemptions', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -8288,6 +8311,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0014_last_triggered_at', now()),
     ('detection', '0015_alert_observed_at', now()),
     ('detection', '0016_pre_approval_monitoring_revision', now()),
+    ('detection', '0017_alert_series', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -8301,6 +8325,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('guardian', '0004_restore_content_type_object_pk_index', now()),
     ('health', '0001_move_samples', now()),
     ('health', '0002_paths_and_sources', now()),
+    ('health', '0003_observation_findings', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
