@@ -75,6 +75,13 @@ class Image:
         return f"{self.name} ({shorten_id(self.id)})"
 
 
+def is_series_of(tag: str, version: str) -> bool:
+    """Return whether a tag such as `4` or `4.1` follows a series of releases that includes a version such as 4.1.2."""
+    # Requiring three parts keeps build 24 apart from the "24.04" that it inherits from its base image.
+    match = re.fullmatch(r"v?((\d+)\.\d+)\.\d+", version)
+    return match is not None and tag.removeprefix("v") in match.groups()
+
+
 def shorten_id(image_id: str) -> str:
     """Return an image ID as `docker images` prints it."""
     return image_id.removeprefix("sha256:")[:12]

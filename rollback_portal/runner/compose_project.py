@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from rollback_portal.runner.compose_files import HOLD_WARNING_VARIABLE, find_assignment, read_file
-from rollback_portal.runner.compose_images import Image, ImageName, shorten_id
+from rollback_portal.runner.compose_images import Image, ImageName, is_series_of, shorten_id
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets import JobContext, JobRejectedError
@@ -448,9 +448,10 @@ def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
     pullable_digests = [candidate.key for candidate in names if candidate.repository and candidate.digest]
 
     # Prefer a tag to the label, because an image inherits the labels of its base image.
-    if version_tags:
+    version_label = labels.get("org.opencontainers.image.version", "")
+    if version_tags and not is_series_of(version_tags[0], version_label):
         version = version_tags[0]
-    elif version_label := labels.get("org.opencontainers.image.version"):
+    elif version_label:
         version = version_label
     else:
         prefix = deployed_name.tag or "image"

@@ -6,7 +6,7 @@ Where the evidence is ambiguous, a service gets a role that a rollback leaves al
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
@@ -105,6 +105,11 @@ class Service:
         return sources | {self.name for container in self.containers if container.declares_volume}
 
     @property
+    def may_declare_volume(self) -> bool:
+        """Whether its image declares a volume, as that of a data store usually does, or has not been seen."""
+        return not self.containers or any(container.declares_volume for container in self.containers)
+
+    @property
     def is_plain_server(self) -> bool:
         """Whether it exposes a port, and its image declares no volume."""
         return bool(self.ports) and not any(container.declares_volume for container in self.containers)
@@ -162,6 +167,7 @@ class Classifier:
         containers: Mapping[str, Sequence[Container]],
         behaviours: Mapping[str, Behaviour],
         settings: ProjectSettings,
+        list_tag_variables: Callable[[str], set[str]],
     ) -> None:
         services = [
             Service(
@@ -176,6 +182,7 @@ class Classifier:
         ]
         self.services = [replace(service, behaviour=_observe(service, services)) for service in services]
         self.settings = settings
+        self.list_tag_variables = list_tag_variables  # runs Compose, so it is the last resort
         self.confirmed_roles = {**dict.fromkeys(settings.services, Role.APPLICATION), **settings.roles}
         self.one_off_services = config.one_off_services
         self.jobs = {service.name: job for service in self.services if (job := self._classify_job(service))}
@@ -301,13 +308,23 @@ class Classifier:
         is_replica = service.has_data_port and service.storage
         is_isolated = not any(service.uses(other) or other.uses(service) for other in self.daemons)
         is_unnamed_store = is_isolated and self._may_store_data(service) and not service.is_plain_server
-        if relation and (is_replica or is_unnamed_store):
-            return Classification(Role.OTHER, f"{relation}, but may be a data store", has_evidence=False)
-        if relation:
+        if relation and not is_replica and not is_unnamed_store:
             return Classification(Role.APPLICATION, relation)
+        variable_relation = self._describe_tag_variable(service, main_services)
+        if variable_relation and not is_replica and not (is_unnamed_store and service.may_declare_volume):
+            return Classification(Role.APPLICATION, variable_relation)
+        if relation := relation or variable_relation:
+            return Classification(Role.OTHER, f"{relation}, but may be a data store", has_evidence=False)
         if service.name in self.proxies:
             return Classification(Role.OTHER, "routes requests or manages containers")
         return Classification(Role.OTHER, "has an image that is released separately")
+
+    def _describe_tag_variable(self, service: Service, main_services: Sequence[Service]) -> str:
+        """Return which variable selects the version of both this service and a main service, or ""."""
+        for other in main_services:
+            if names := self.list_tag_variables(service.name) & self.list_tag_variables(other.name):
+                return f"takes its tag from {min(names)}, as {other.name} does"
+        return ""
 
 
 def _observe(service: Service, services: Sequence[Service]) -> Behaviour | None:

@@ -18,6 +18,7 @@ from rollback_portal.runner.compose_roles import (
     Classification,
     Classifier,
 )
+from rollback_portal.runner.compose_variables import VariableFinder
 from rollback_portal.runner.service_user import suspend_file_access
 from rollback_portal.runner.targets import JobRejectedError
 
@@ -63,7 +64,7 @@ class ProjectState:
         if hold.services:  # a hold hides the image names and builds that the classification relies on
             unpinned_services = project.preview_config(hold.team_text, variables={}).services
             team_config = replace(config, services={**config.services, **unpinned_services})
-        classifier = _build_classifier(project, team_config, containers)
+        classifier = _build_classifier(VariableFinder(project, hold.team_text, team_config), containers)
         classifications = classifier.classify()
         project.roles = {service: classification.role for service, classification in classifications.items()}
         project.proxies = classifier.proxies
@@ -213,14 +214,14 @@ def _add_services_behind_profiles(
 
 
 @suspend_file_access()
-def _build_classifier(project: Project, config: ProjectConfig, containers: Mapping[str, list[Container]]) -> Classifier:
+def _build_classifier(finder: VariableFinder, containers: Mapping[str, list[Container]]) -> Classifier:
     """Return a classifier that knows the containers' earlier behaviour, and store the current one."""
-    path = project.context.state_directory / BEHAVIOUR_FILE
+    path = finder.project.context.state_directory / BEHAVIOUR_FILE
     try:
         stored = {service: Behaviour(value) for service, value in json.loads(read_file(path) or "{}").items()}
     except (ValueError, AttributeError):
         stored = {}
-    classifier = Classifier(config, containers, stored, project.settings)
+    classifier = Classifier(finder.config, containers, stored, finder.project.settings, finder.list_tag_variables)
     behaviours = {service.name: service.behaviour for service in classifier.services if service.behaviour}
     if behaviours != stored:
         with suppress(OSError):  # the access check reports a state directory that is not writable

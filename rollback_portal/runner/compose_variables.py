@@ -19,6 +19,7 @@ from rollback_portal.runner.targets import JobRejectedError
 
 PLACEHOLDER = "rollbackportalplaceholder"
 VARIABLE_PATTERN = re.compile(r"\$\{?([A-Za-z_]\w*)")
+INNERMOST_VARIABLE_PATTERN = re.compile(r"\$\{(\w+)[^{}]*\}|\$(\w+)")
 INCLUDE_PATTERN = re.compile(r"""(?:^|["'])include["']?:(.*?)(?=^[^\s#-]|\Z)""", re.MULTILINE | re.DOTALL)
 DOCKER_HUB_PATTERN = re.compile(r"^((index\.)?docker\.io/)?(library/)?")
 
@@ -79,6 +80,15 @@ class VariableFinder:
                 accepts_digest = sets_whole_tag and not _is_used_elsewhere(name, pattern, probe, self._templates)
                 variables.append(ImageVariable(name, pattern, files, accepts_digest))
         return variables
+
+    def list_tag_variables(self, service: str) -> set[str]:
+        """Return the variables in the tag of the service's image, wherever they are set."""
+        if self._templates is None or service not in self._templates.services:
+            return set()
+        template, count = self._templates.get_image(service), 1
+        while count:  # drop the defaults, whose colons would hide where the tag starts
+            template, count = INNERMOST_VARIABLE_PATTERN.subn(r"<\1\2>", template)
+        return set(re.findall(r"<(\w+)>", ImageName.parse(template).tag))
 
     @cached_property
     def _included_env_files(self) -> list[Path]:

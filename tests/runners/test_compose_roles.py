@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
@@ -64,13 +65,17 @@ class Server:
 
     def __init__(self, directory):
         self.state_directory = directory
+        self.services, self.images = {}, []
         (directory / "compose.yaml").touch()
         (directory / "docker").touch(0o755)
 
+    def open_project(self, **keys):
+        table = {"directory": str(self.state_directory), "set": {"PATH": str(self.state_directory)}, **keys}
+        return Project(parse_target("shop", table).settings, self)
+
     def read(self, services, /, *, orphans=(), **keys):
         self.services, self.orphans = services, orphans
-        table = {"directory": str(self.state_directory), "set": {"PATH": str(self.state_directory)}, **keys}
-        return ProjectState.read(Project(parse_target("shop", table).settings, self))
+        return ProjectState.read(self.open_project(**keys))
 
     def classify(self, services, /, **keys):
         return {name: entry.role for name, entry in self.read(services, **keys).classifications.items()}
@@ -84,10 +89,12 @@ class Server:
             for name, (definition, _) in self.services.items()
             if name not in self.orphans and ("--profile=*" in argv or "profiles" not in definition)
         }
+        config = json.dumps({"name": "shop", "services": definitions})
         outputs = {
-            "compose": json.dumps({"name": "shop", "services": definitions}),
+            "compose": config if "--no-interpolate" in argv else re.sub(r"\$\{\w+:-([^{}]*)\}", r"\1", config),
             "ps": "\n".join(containers),
             "container": json.dumps(list(containers.values())),
+            "image": json.dumps(self.images),
         }
         return JobResult(JobStatus.FINISHED, exit_code=0, data={"stdout": outputs[argv[1]]})
 
@@ -120,6 +127,15 @@ PROJECTS = {
         (APP, service("mailer:1.2")),
         (STORE, database("rows:1.2")),
         (OTHER, service("gotenberg/gotenberg:8")),
+    ],
+    "one tag variable": [
+        (APP, service("${REGISTRY:-registry.test:5000}/acme/flows:${TAG:-stable}", depends_on="c")),
+        (APP, service("sidecars/sandbox:${TAG:-stable}", depends_on="a")),
+        (STORE, database("rows:${TAG:-stable}")),
+        (APP, service("learning:${TAG:-stable}-cuda", volumes=mount("cache"))),
+        (OTHER, service("objects:${TAG:-stable}", volumes=mount("objects"), has_volume=True)),
+        (OTHER, service("blobs:${TAG:-stable}", volumes=mount("blobs"), status=None)),
+        (OTHER, service("${REGISTRY:-registry.test:5000}/tools/mail:${MAIL_TAG:-stable}")),
     ],
     "the same variables": [
         (APP, service("api", environment=VARIABLES, depends_on="c")),
@@ -270,6 +286,23 @@ def test_release_is_named_after_the_version_tag_of_the_application(tmp_path, nam
     newer = Image("sha256:b", name, version="other", created_at="2026-01-02")
     release = build_history(tmp_path, {}, proxies).add({"a": application, "b": newer}, "2026-01-03", None)
     assert (release.version, release.main_image) == ("1.2", application)
+
+
+@pytest.mark.parametrize(
+    ("tag", "label", "version"),
+    [
+        ("4", "4.1.2", "4.1.2"),
+        ("v4.1", "4.1.2", "4.1.2"),
+        ("4.1", "v4.1.2", "v4.1.2"),
+        ("4.1", "4.10.2", "4.1"),
+        ("v4.1.2", "4.1.2", "v4.1.2"),
+        ("24", "24.04", "24"),
+    ],
+)
+def test_label_names_the_release_only_if_it_completes_the_tag(server, tag, label, version):
+    server.images = [{"Id": "sha256:a", "Config": {"Labels": {"org.opencontainers.image.version": label}}}]
+    images = server.open_project().describe_images({"sha256:a": f"acme/shop:{tag}"})
+    assert images["sha256:a"].version == version
 
 
 @pytest.mark.parametrize(("hashes", "count"), [(("x", "x"), 1), (("x", "y"), 2), (("", ""), 2)])
