@@ -68,13 +68,16 @@ class Hold:
                 blocked.add(name)
         return sorted(blocked)
 
+    @property
+    def lift_command(self) -> str:
+        path = shlex.quote(str(self.path))
+        if self.team_text:
+            return f"sed -i '/^{compose_files.HOLD_START}/,/^{compose_files.HOLD_END}/d' {path}"
+        return f"rm {path}"
+
     def describe_lifting(self) -> str:
         """Explain how to remove the hold."""
-        path = shlex.quote(str(self.path))
-        command = f"rm {path}"
-        if self.team_text:
-            command = f"sed -i '/^{compose_files.HOLD_START}/,/^{compose_files.HOLD_END}/d' {path}"
-        return f"To lift the hold once the fix is ready, run “{command}” on the server, and deploy the fix."
+        return f"To lift the hold once the fix is ready, run “{self.lift_command}” on the server, and deploy the fix."
 
 
 @dataclass

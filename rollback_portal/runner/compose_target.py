@@ -112,7 +112,13 @@ class ComposeTarget:
             if not is_rolling_back and (current or not state.image_ids):
                 pending = _find_pending_release(history, state, current_reference, local_images)
             hold_report = None
-            if hold.services:  # some services are pinned
+            warnings = history.configurations.list_access_warnings()
+            if current and pending and _has_bypassed_hold(current, pending, hold):
+                warnings.append(
+                    f"{current.version} was deployed without {hold.path}, whose hold still pins {pending.version}. "
+                    f"To remove the hold, run “{hold.lift_command}” on the server."
+                )
+            elif hold.services:  # some services are pinned
                 hold_report = _report_hold(project, state, hold, history, local_images)
                 if current and not is_rolling_back:
                     hold_report["pending_release"] = pending.reference if pending else ""
@@ -130,7 +136,7 @@ class ComposeTarget:
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
             "releases": [_serialise_release(release, history, local_images) for release in history.list_releases()],
             "configurations": history.configurations.serialise_variables(),
-            "warnings": history.configurations.list_access_warnings(),
+            "warnings": warnings,
             "hold": hold_report,
             "processes": state.serialise_processes() if current else None,
             "dependencies": state.serialise_dependencies(),
@@ -279,6 +285,12 @@ def _find_pending_release(
     if configured_release and configured_release.reference != current_reference:
         return configured_release
     return None
+
+
+def _has_bypassed_hold(current: Release, held: Release, hold: Hold) -> bool:
+    """Return whether a release from after the hold replaced every held image, as when `-f` omits the hold's file."""
+    has_held_image = any(current.image_ids.get(service) == held.image_ids.get(service) for service in hold.services)
+    return bool(hold.services) and not has_held_image and current.created_at > hold.written_at
 
 
 def _report_hold(

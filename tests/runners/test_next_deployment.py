@@ -103,6 +103,22 @@ def test_image_that_is_pulled_under_a_held_name_is_reported(tmp_path):
     assert team.run_job("status").data["hold"]["blocked_images"] == "acme/web"
 
 
+@pytest.mark.parametrize("is_new_release", [True, False], ids=["fix", "bad release"])
+def test_bypassed_hold_is_only_a_warning_once_a_new_release_runs(tmp_path, is_new_release):
+    team = Team(tmp_path, SELECTIONS["plain"], SUPPLIES["literal_tag"])
+    roll_back(team)
+    path = team.engine.directory / "compose.override.yaml"
+    if is_new_release:
+        team.release(FIX)
+    os.utime(path, (team.engine.clock.timestamp(),) * 2)
+    team.engine.compose(["--file=compose.yaml", "up"], {})
+
+    status = team.run_job("status").data
+
+    assert (status["hold"] is None) == is_new_release
+    assert any(f"rm {path}" in warning for warning in status["warnings"]) == is_new_release
+
+
 def test_hold_of_a_released_runner_is_reported_and_lifted(tmp_path):
     team = Team(tmp_path, SELECTIONS["plain"], SUPPLIES["literal_tag"])
     roll_back(team)
