@@ -238,7 +238,7 @@ def _clean_env_change(change: object, field: str) -> str | dict[str, str]:
         raise InvalidInputError("Variable values are not stored. Remove “value”.", field=f"{field}.value")
     # Any other field, such as "before" or "hash", may give a value away.
     return {
-        key: clean_text(str(change[key]), field, limit=300, required=False)
+        key: clean_text(str(change[key]).partition("=")[0], field, limit=300, required=False)
         for key in ("name", "change")
         if key in change
     }

@@ -15,6 +15,7 @@ from django.utils.text import Truncator
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.detection.models import Watch
+from apps.health.models import ReleaseObservation
 from apps.incidents.models import Incident
 from apps.releases.targets.candidates import resolve_target
 from apps.timeline.audit_log import get_subject_kind
@@ -33,6 +34,7 @@ class VerificationFailure:
     event_id: UUID
     failed_at: datetime
     reason: str
+    had_failing_dependency: bool = False  # so the verdict was inconclusive, and `event_id` is the observation's ID
 
     @classmethod
     def from_event(cls, deployment: Deployment, event: Event) -> VerificationFailure:
@@ -40,10 +42,13 @@ class VerificationFailure:
 
     @property
     def title(self) -> str:
-        """The headline for notifications and for the incident."""
-        title = f"{self.deployment.version} failed verification in {self.deployment.environment}"
-        if note := self.deployment.configuration_note:
-            title += f" after a {note}"
+        """The headline for notifications and for the incident. Stakeholders see it, so it names no variable."""
+        deployment = self.deployment
+        title = f"{deployment.version} failed verification in {deployment.environment}"
+        if self.had_failing_dependency:
+            title = f"{deployment.version} is unhealthy in {deployment.environment} while a dependency is failing"
+        elif deployment.is_configuration_change:
+            title += " after a configuration change"
         return Truncator(title).chars(MAX_TITLE_LENGTH)
 
     @property
@@ -71,6 +76,15 @@ def find_failure(deployment: Deployment) -> VerificationFailure | None:
         return None
     event = filter_events(deployment, events.VERIFICATION_FAILED).order_by("-occurred_at").first()
     return VerificationFailure.from_event(deployment, event) if event else None
+
+
+def find_regression_during_outage(deployment: Deployment) -> VerificationFailure | None:
+    """Return the live deployment's first regression that a failing dependency made inconclusive, or None."""
+    observations = ReleaseObservation.objects.filter(live_period__deployment=deployment, live_period__ended_at=None)
+    first = observations.filter(found_regression=True, had_failing_dependency=True).order_by("finished_at").first()
+    if first is None or first.finished_at is None:
+        return None
+    return VerificationFailure(deployment, first.pk, first.finished_at, first.reason, had_failing_dependency=True)
 
 
 def find_live_failure(environment: Environment) -> VerificationFailure | None:

@@ -13,13 +13,15 @@ from apps.accounts.on_call import schedule
 from apps.accounts.permission_codes import ADMINISTER, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.accounts.visibility import can_see
+from apps.communications.chat.live_messages import is_internal_chat
 from apps.communications.notifications import dispatcher
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
+from apps.deployments.configuration_models import format_variables
 from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.detection.failed_verifications import filter_events, find_failure
+from apps.detection.failed_verifications import filter_events, find_failure, find_regression_during_outage
 from apps.detection.one_click_rollback import may_roll_back
 
 
@@ -29,7 +31,7 @@ def notify_of_failure(deployment: Deployment) -> int:
     Recipients are the users on call and the deployment's authors, plus others if none of those could roll back.
     In production, the first user on call is also phoned, and their quiet hours are overridden.
     """
-    failure = find_failure(deployment)
+    failure = find_failure(deployment) or find_regression_during_outage(deployment)
     if failure is None or dispatcher.is_muted():
         return 0
     environment = deployment.environment
@@ -39,12 +41,17 @@ def notify_of_failure(deployment: Deployment) -> int:
     audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
 
     reason = f"verification-failed:{failure.event_id}"  # the deduplication key
-    body = f"{failure.title}.\n{failure.summary}\nReview it and roll back if needed."
-    chat_text = f"{body}\n{settings.BASE_URL}{failure.path}"
+    details = failure.summary
+    if deployment.env_changes:
+        details += f" Changed variables: {format_variables(deployment.changed_variables)}."
+    advice = "Check the dependency first." if failure.had_failing_dependency else "Review it and roll back if needed."
+    body = f"{failure.title}.\n{details}\n{advice}"
     queued_count = 0
     # Post only in the environment's own chat, because members of other chats may not have access to the environment.
     for chat in environment.connections.filter(role=dispatcher.CHAT_ROLE).select_related("connection"):
-        queued_count += post_and_mention(chat.connection, audience.people, chat_text, reason=reason)
+        text = body if is_internal_chat(chat.connection) else f"{failure.title}."
+        text += f"\n{settings.BASE_URL}{failure.path}"
+        queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason)
 
     paged_ids = {on_call[0].pk} if on_call and environment.is_production else set()
     queued_count += notify_people(

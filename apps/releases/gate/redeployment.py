@@ -10,6 +10,7 @@ from datetime import datetime
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Q
 from django.urls import reverse
 from django.utils.text import capfirst
 
@@ -98,7 +99,8 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     pin = get_active_pin(environment)  # a deploy block on every release but the one that was rolled back to
     if pin is None or lookup.is_release(pin.deployment, version, commit):
         return ""
-    exempt_deployments = environment.deployments.filter(pk__in=pin.exempt_deployment_ids)
+    exempt_ids = pin.exempt_deployment_ids
+    exempt_deployments = environment.deployments.filter(Q(pk__in=exempt_ids) | Q(merged_ids__overlap=exempt_ids))
     if any(lookup.is_release(deployment, version, commit) for deployment in exempt_deployments):
         return ""
     version_requests = _list_covering_requests(pin, environment, version, commit)

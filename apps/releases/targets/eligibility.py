@@ -31,6 +31,7 @@ from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
+from apps.health.models import ReleaseObservation
 from apps.incidents.release_evidence import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
 from apps.releases.tracking.host import UNFIT_KEY
@@ -341,4 +342,7 @@ def _filter_clean_periods() -> QuerySet[LivePeriod]:
     for impacts in list_impacts():
         disqualifying_impacts = impacts.filter(disqualifies, environment=OuterRef("environment"))
         periods = periods.filter(~Exists(disqualifying_impacts))
+    # A regression during a dependency's outage is no fault of the release, but the period was not healthy.
+    regressions = ReleaseObservation.objects.filter(found_regression=True, had_failing_dependency=True)
+    periods = periods.filter(~Exists(regressions.filter(live_period=OuterRef("pk"))))
     return periods.filter(last_window_start__gte=F("started_at"))  # at least one window long

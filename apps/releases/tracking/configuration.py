@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import variable_snapshots
+from apps.releases.tracking.live_history import find_previous_period
 
 
 @dataclass(frozen=True)
@@ -30,12 +31,6 @@ class DeploymentChange:
     @property
     def is_configuration_only(self) -> bool:
         return bool(self.is_configuration_changed) and not self.is_build_changed
-
-
-def get_change(deployment: Deployment) -> DeploymentChange | None:
-    """Return what changed when the deployment last went live, or None if it is not known to have replaced another."""
-    replaced = _find_replaced_period(deployment.live_periods.order_by("started_at").last())
-    return compare_deployments(replaced.deployment, deployment) if replaced else None
 
 
 def compare_deployments(previous: Deployment, deployment: Deployment) -> DeploymentChange:
@@ -59,7 +54,7 @@ def record_configuration_change(deployment: Deployment) -> None:
     """Store how the deployment's configuration differs from the one that it first replaced. Idempotent."""
     if deployment.is_configuration_change:
         return
-    replaced = _find_replaced_period(deployment.live_periods.order_by("started_at").first())
+    replaced = find_replaced_period(deployment)
     if replaced is None:
         return
     previous = replaced.deployment
@@ -67,6 +62,7 @@ def record_configuration_change(deployment: Deployment) -> None:
     if not has_same_build(previous, deployment):
         return
 
+    had_proven_build = deployment.has_proven_build
     has_different_id = variable_snapshots.has_other_configuration(previous, deployment)
     if deployment.env_changes or has_different_id:
         deployment.is_configuration_change = True
@@ -78,6 +74,9 @@ def record_configuration_change(deployment: Deployment) -> None:
     elif deployment.confirmed and deployment.variables is None:
         # Some providers report variables only on request, which the rollback target check makes.
         Environment.objects.filter(pk=deployment.environment_id).update(next_targets_poll_at=None)
+    if deployment.served_at and deployment.good is False:
+        # Its mark blocks the build, and variables that are reported afterwards must not lift that.
+        deployment.has_proven_build = had_proven_build
     deployment.save(update_fields=["is_configuration_change", "has_proven_build"])
 
 
@@ -95,12 +94,10 @@ def select_current(deployments: Sequence[Deployment]) -> Deployment:
     return max(same_build, key=lambda deployment: deployment.went_live_at or deployment.deployed_at)
 
 
-def _find_replaced_period(period: LivePeriod | None) -> LivePeriod | None:
-    if period is None:
-        return None
-    earlier = LivePeriod.objects.filter(environment=period.environment_id, ended_at__lte=period.started_at)
-    earlier = earlier.exclude(deployment=period.deployment_id).select_related("deployment", "environment")
-    return earlier.order_by("started_at", "ended_at").last()
+def find_replaced_period(deployment: Deployment) -> LivePeriod | None:
+    """Return the period that ended when the deployment first went live, or None if there is none."""
+    first_period = deployment.live_periods.order_by("started_at").first()
+    return find_previous_period(first_period) if first_period else None
 
 
 def _list_reported_variables(first: Deployment, second: Deployment) -> list[str]:
@@ -119,9 +116,11 @@ def _has_run_well(period: LivePeriod) -> bool:
     deployment = period.deployment
     if deployment.has_failed_verification or deployment.adverse_evidence_at or deployment.good is False:
         return False
-    window = timedelta(minutes=period.environment.verification_minutes)
+    if deployment.has_passed_verification or deployment.good:
+        return True
+    window = timedelta(minutes=period.verification_minutes or period.environment.verification_minutes)
     has_served_window = period.ended_at is not None and period.ended_at - period.started_at >= window
-    return deployment.has_passed_verification or bool(deployment.good) or has_served_window
+    return has_served_window and not period.observations.filter(found_regression=True).exists()
 
 
 def _adopt_registered_version(deployment: Deployment) -> None:

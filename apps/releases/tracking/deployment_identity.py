@@ -76,8 +76,9 @@ def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deplo
     matches.sort(key=lambda deployment: deployment.pk != environment.live_id)  # the live one first, then the latest
     if not hosted.image_digest:
         return matches[0] if matches else None
+    listed = ReleaseIdentity(image_digest=hosted.image_digest)
     for deployment in matches:
-        if deployment.image_digest == hosted.image_digest:
+        if listed.has_same_digest(ReleaseIdentity.from_deployment(deployment)):
             return deployment
     without_digest = [deployment for deployment in matches if not deployment.image_digest]
     if not without_digest:

@@ -13,6 +13,7 @@ from operator import attrgetter
 from django.db.models import Min, QuerySet
 from django.db.models.functions import Least
 
+from apps.deployments.history_models import LivePeriod
 from apps.deployments.models import Deployment
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 
@@ -23,6 +24,13 @@ class Activation:
 
     deployment: Deployment
     started_at: datetime
+
+
+def find_previous_period(period: LivePeriod) -> LivePeriod | None:
+    """Return the latest period of another deployment that ended before this one started."""
+    earlier = LivePeriod.objects.filter(environment=period.environment_id, ended_at__lte=period.started_at)
+    others = earlier.exclude(deployment=period.deployment_id).select_related("deployment")
+    return others.order_by("-started_at", "-ended_at").first()
 
 
 def get_introduced_at(deployment: Deployment) -> datetime:

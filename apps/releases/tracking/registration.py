@@ -187,7 +187,7 @@ def _find_deployment(
             return earlier
         match = matching.match_by_time(identity, deployed_at, candidates)
     if match is None:
-        return _find_seen_at_url(environment, identity) or _find_retried_live_deployment(environment, identity)
+        return _find_seen_at_url(environment, registration) or _find_retried_live_deployment(environment, identity)
 
     if match.deployment:
         return match.deployment
@@ -212,12 +212,15 @@ def _find_served_configuration(
     return served if is_reconfigured and registration_rules.is_same_release(served, registration) else None
 
 
-def _find_seen_at_url(environment: Environment, identity: ReleaseIdentity) -> Deployment | None:
+def _find_seen_at_url(environment: Environment, registration: Registration) -> Deployment | None:
     """Return the unregistered deployment that the version endpoint reported under another name, such as its commit."""
     unregistered = environment.deployments.filter(discovered=True, confirmed=None).order_by("-deployed_at")
+    identity = registration.identity
     for deployment in unregistered[:MAX_UNREGISTERED_CANDIDATES]:
         name = parse_name(deployment.version)
-        if identity.matches_name(name) or identity.differs_only_in_metadata(name):
+        # Every build of "1.2.0" differs from it only in metadata, and a later one must not inherit its verdict.
+        is_recent = abs(registration.deployed_at - deployment.deployed_at) <= matching.MAX_REGISTRATION_GAP
+        if identity.matches_name(name) or (is_recent and identity.differs_only_in_metadata(name)):
             return deployment
     return None
 

@@ -12,7 +12,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.providers.connections import credentials
 from apps.providers.registry import get_provider
 from apps.releases.tracking import variable_snapshots
-from apps.releases.tracking.configuration import get_change, record_configuration_change
+from apps.releases.tracking.configuration import find_replaced_period, record_configuration_change
 from apps.releases.tracking.host import get_hosting_connection
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.capabilities.variables import SupportsVariables
@@ -54,7 +54,7 @@ def sync_variables(environment: Environment) -> int:
         logger.warning("Could not read the environment variables of %s: %s", environment, error)
     for deployment, previous in reversed(list(pairwise(recent))):  # oldest first: each builds on the one before
         record_configuration_change(deployment)
-        if get_change(deployment) is None:  # it has not been seen to replace another deployment
+        if find_replaced_period(deployment) is None:  # it has not been seen to replace another deployment
             variable_snapshots.store_env_changes(previous, deployment)
     return fetched_count
 

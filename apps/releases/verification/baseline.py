@@ -23,6 +23,7 @@ from apps.health.source_changes import find_last_change
 from apps.health.statistics import compute_known_median
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.live_history import find_previous_period
 
 PROBE_HISTORY = timedelta(hours=1)
 MAX_OBSERVATION_AGE = timedelta(days=30)
@@ -40,13 +41,6 @@ class Baseline:
     samples: Sequence[VerificationSample] = ()
     version: str = ""
     previous_was_failing: bool | None = None
-
-
-def find_previous_period(period: LivePeriod) -> LivePeriod | None:
-    """Return the latest period of another deployment that ended before this one started."""
-    earlier = LivePeriod.objects.filter(environment=period.environment_id, ended_at__lte=period.started_at)
-    others = earlier.exclude(deployment=period.deployment_id).select_related("deployment")
-    return others.order_by("-started_at", "-ended_at").first()
 
 
 def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:

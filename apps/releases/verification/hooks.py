@@ -24,7 +24,10 @@ def find_registered_blocker(environment: Environment) -> str:
 
 
 def register_failure_handler(handler: Callable[[Deployment], object]) -> None:
-    """Register an idempotent function that runs in the transaction that stores a live deployment's failure."""
+    """Register an idempotent function that runs in the transaction that stores a live deployment's failure.
+
+    It also runs for a regression that a failing dependency made inconclusive.
+    """
     _failure_handlers.append(handler)
 
 

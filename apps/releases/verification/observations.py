@@ -20,9 +20,10 @@ from apps.deployments.verification import VerificationState
 from apps.health.metrics import has_metric_source
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.window import MINUTE, Window
+from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, sampling, verdict_storage
-from apps.releases.verification.baseline import collect_baseline, find_previous_period
+from apps.releases.verification.baseline import collect_baseline
 from apps.releases.verification.decision import Verdict
 from apps.releases.verification.hooks import handle_failure
 from apps.releases.verification.interruptions import MAX_INTERRUPTION
@@ -343,10 +344,11 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
         verdict_storage.store(period.deployment, verdict, now)
         return
     verdict_storage.finish(observation, verdict, now)
-    is_still_live = period.ended_at is None
-    if verdict.state == VerificationState.FAILED and is_still_live:
+    if period.ended_at:
+        return
+    if verdict.state == VerificationState.FAILED or (verdict.found_regression and verdict.had_failing_dependency):
         handle_failure(period.deployment)
-    elif verdict.had_failing_dependency and is_still_live:
+    if verdict.had_failing_dependency:
         request_verification(period.deployment)
 
 

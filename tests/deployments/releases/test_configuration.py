@@ -9,6 +9,7 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
+from apps.detection.failed_verifications import VerificationFailure
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.matrix import CellState, build_matrix
@@ -16,14 +17,15 @@ from apps.releases.overview import get_production_environments, summarize_enviro
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.eligibility import TargetStatus, filter_default_targets, get_eligibility
 from apps.releases.tracking import live_sync
-from apps.releases.tracking.configuration import compare_deployments, get_change
+from apps.releases.tracking.configuration import compare_deployments
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
+from apps.releases.tracking.merging import merge_deployments
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk import ConnectionConfig, fingerprint_variables
 from tests.deployments.conftest import make_api_client, make_browser
-from tests.deployments.factories import EnvironmentFactory
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.registration import get_commit, hosting
 from tests.deployments.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
 
@@ -101,8 +103,8 @@ def test_bad_variable_is_a_new_deployment_that_does_not_block_its_image(hosting,
 
     environment = hosting.environment
     bad = set_verification(Deployment.objects.get(pk=result["id"]), "failed")
-    change = get_change(bad)
-    assert (change.previous, change.is_configuration_only, change.variables) == (verified, True, ("ALLOWED_HOSTS",))
+    change = compare_deployments(verified, bad)
+    assert (change.is_configuration_only, change.variables) == (True, ("ALLOWED_HOSTS",))
     assert_default_target(environment, verified)
     assert resolve_target(environment, "v3.7") == verified
 
@@ -145,7 +147,7 @@ def test_restart_is_no_configuration_change(hosting, verified):
     reconfigure(hosting)
     restarted = hosting.poll()
     assert not restarted.is_configuration_change
-    assert get_change(restarted).is_configuration_changed is False
+    assert compare_deployments(verified, restarted).is_configuration_changed is False
     assert resolve_target(hosting.environment, None, query_host=False).version == "v3.6"
 
 
@@ -169,7 +171,7 @@ def test_fingerprints_from_another_key_prove_no_change(hosting, verified, settin
     del hosting.entries[1:]
     live = hosting.poll()
     assert not live.is_configuration_change
-    assert get_change(live).is_configuration_changed is None
+    assert compare_deployments(verified, live).is_configuration_changed is None
 
 
 def test_configuration_changed_long_after_the_issue_began_is_not_the_default_fix(hosting, verified):
@@ -247,7 +249,44 @@ def test_release_that_passes_after_a_configuration_change_keeps_a_warning(eu, us
 
 def test_service_page_names_the_changed_variables(eu, ada):
     register(eu)
-    register(eu, env_changes=[{"name": "API_URL", "before": "old-secret", "after": "new-secret"}])
+    register(eu, env_changes=[{"name": "API_URL=secret", "before": "old-secret", "after": "new-secret"}])
     page = make_browser(ada).get(f"/services/{eu.service.slug}/", {"environment": "eu"}).content.decode()
     assert "configuration change (API_URL)" in page
     assert eu.live.env_changes == [{"name": "API_URL"}]
+
+
+def test_incident_title_names_no_variable(eu):
+    register(eu)
+    failure = VerificationFailure(register(eu, env_changes=["API_URL"]), eu.pk, timezone.now(), "")
+    assert failure.title.endswith("after a configuration change")
+
+
+def test_variables_that_are_registered_later_do_not_lift_a_known_bad_mark(hosting, verified, ivo):
+    reconfigure(hosting)
+    restarted = hosting.poll()
+    mark_unfit(restarted, by=ivo, reason="It corrupts carts")
+    assert check_gate(hosting.environment, "v3.7")
+
+    body = {"service": "portal", "environment": "production", "version": "v3.7", "env_changes": ["ANYTHING"]}
+    response = make_api_client(ivo).post("/api/v1/deployments", body | {"reference": "release-3"}, "application/json")
+    assert response.json()["id"] == str(restarted.pk)
+    assert check_gate(hosting.environment, "v3.7")
+
+
+def test_later_build_does_not_inherit_the_verdict_on_the_version_at_the_url(eu):
+    seen = live_sync._resolve_reported_version(eu, "1.2.0", timezone.now() - timedelta(days=1))
+    set_verification(seen, "verified")
+    assert register_deployment(eu, by=SYSTEM, version="1.2.0+46") != seen
+
+
+@pytest.mark.parametrize("is_marked_bad", [False, True])
+def test_merge_keeps_the_configuration_change_and_adverse_evidence(eu, is_marked_bad):
+    register(eu)
+    duplicate = register(eu, state="inconclusive", env_changes=["API_URL"])
+    now = timezone.now()
+    Deployment.objects.filter(pk=duplicate.pk).update(adverse_evidence_at=now, configuration="c2")
+    survivor = DeploymentFactory(environment=eu, version="v1.2.0", good=False if is_marked_bad else None)
+    assert merge_deployments(survivor, duplicate)
+    survivor.refresh_from_db()
+    assert (survivor.configuration_note, survivor.configuration) == ("configuration change (API_URL)", "c2")
+    assert (survivor.has_proven_build, survivor.adverse_evidence_at) == (not is_marked_bad, now)

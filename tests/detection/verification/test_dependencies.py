@@ -2,11 +2,14 @@
 
 import pytest
 
+from apps.communications.models import Notification
+from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation
 from apps.health.window import MINUTE
 from apps.releases import dependencies
 from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility
+from apps.releases.tracking.configuration import record_configuration_change
 from apps.releases.tracking.live_sync import _serialize_dependency
 from rollback_portal.sdk.capabilities.hosting import DependencyStatus
 
@@ -52,6 +55,30 @@ def test_regression_during_an_outage_is_inconclusive_and_repeated(team, store, s
 
     store.set("", status=status_afterwards)
     assert team.run(release, seconds=180).state == state
+
+
+def test_regression_during_an_outage_is_notified_once(team, store):
+    release = team.deploy("v1")
+    for _ in range(2):
+        store.set("is unhealthy", status=500)
+        team.run(release, seconds=60)
+        store.set("", status=200)
+        team.run(release, seconds=15)
+    assert list_states().count("inconclusive") == 2
+    assert len(set(Notification.objects.values_list("reason", flat=True))) == 1
+    assert "while a dependency is failing" in Notification.objects.first().subject
+
+
+def test_regression_during_an_outage_is_no_evidence_of_health(team, store):
+    release = team.deploy("v1")
+    store.set("is unhealthy", status=500)
+    team.run(release, seconds=180)
+    fix = team.deploy("v1")
+    Deployment.objects.filter(pk=fix.pk).update(env_changes=["DB_HOST"])
+    fix.refresh_from_db()
+    record_configuration_change(fix)
+    assert (fix.is_configuration_change, fix.has_proven_build) == (True, False)
+    assert not get_eligibility(release).is_eligible
 
 
 def test_release_under_which_a_store_keeps_failing_is_not_verified(team, store):

@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 
 from apps.core.clock import frozen_at
 from apps.deployments import events as deployment_events
@@ -10,12 +11,14 @@ from apps.deployments import lifecycle
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
+from apps.releases.tracking.merging import merge_deployments
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
+from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.failed_verification import add_person
 from tests.rollbacks.conftest import ONLY_HOSTING
 
@@ -69,6 +72,15 @@ def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run
     assert "did not help" in feed
     for page in (run, scenario.incident):
         assert f"{run.reference} did not help" in sign_in(scenario.rae).get(page.get_absolute_url()).text
+
+
+def test_exemption_from_the_pin_survives_a_merge(scenario, run):
+    probe(run, -120, 400, failing="/")
+    assert assess(run) is False
+    survivor = DeploymentFactory(environment=scenario.environment, version="v2.31.0", reference="other", hours_ago=300)
+    with transaction.atomic():
+        assert merge_deployments(survivor, scenario.bad)
+    assert passes_gate(scenario)
 
 
 def test_known_bad_mark_stands(scenario, run):
