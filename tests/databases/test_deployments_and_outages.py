@@ -174,3 +174,16 @@ def test_observed_changes_are_listed_by_period(shop, postgres):
     assert (first.names, first.may_break) == (["orders.coupon"], False)
     assert (second.names, second.may_break) == (["orders.note"], True)
     assert list_observed_changes(shop.environment.pk, start, first.observed_at) == [first]
+
+
+def test_earlier_configuration_has_the_schema_verdict_of_the_live_release(shop, postgres, advance):
+    target = shop.release("v1", commit="abc1234")
+    shop.release("v1", commit="abc1234", reference="reconfigured", env_changes=["API_URL"])
+    assert shop.assess(target).compatibility == "safe"
+    advance(60)
+    postgres.migrate(REQUIRE_CURRENCY)
+    shop.read()
+    assert list_breaking_names(shop.assess(target)) == ["orders.currency"]
+    postgres.disconnect()
+    shop.read()
+    assert shop.assess(target).unknown_reason == "The database is unreachable or refuses connections."

@@ -4,10 +4,12 @@ from datetime import timedelta
 
 import pytest
 from django.db.models import F
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.rule_lifecycle import create_rule
+from apps.communications.chat.proposal_form import build_proposal_form
 from apps.communications.notifications.approval_messages import ApprovalMessage
 from apps.databases import reading
 from apps.databases.models import SchemaSource
@@ -21,6 +23,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
 from tests.accounts.conftest import sign_in
+from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, allow_loopback, postgres, scratch_connection
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -202,6 +205,44 @@ def test_older_build_is_never_the_default_after_a_configuration_change(calm_scen
     assert post_proposal(calm_scenario).json()["code"] == "no_known_good_target"
     findings = post_proposal(calm_scenario, target=str(older_release.pk)).json()["findings"]
     assert (findings[0]["code"], findings[0]["level"]) == ("suggested_action", "warning")
+
+
+def list_other_forms(scenario, incident):
+    """Return the text of the coordinated form, the recovery options, their API, and the chat form."""
+    browser = sign_in(scenario.rae)
+    return [
+        browser.get("/rollbacks/groups/new/", {"incident": incident.pk}).text,
+        browser.get(reverse("rollbacks:advice", args=[incident.pk])).text,
+        make_api_client(scenario.rae).get(f"/api/v1/incidents/{incident.pk}/advice").text,
+        repr(build_proposal_form(scenario.rae, incident, {})),
+    ]
+
+
+def test_other_forms_follow_the_suggestion_and_name_the_variables(calm_scenario, watch, older_release):
+    Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)
+    trigger(calm_scenario, watch)
+    group_form, advice, _, chat_form = texts = list_other_forms(calm_scenario, Incident.objects.active().get())
+    assert all("Restore the previous configuration" in text for text in texts)
+    assert all("ALLOWED_HOSTS" in text for text in (group_form, advice, chat_form))
+    assert "No target selected" in group_form
+    assert "Recommended<" not in advice
+    assert f"initial='{older_release.pk}'" not in chat_form
+
+
+def test_stakeholders_see_no_variable_or_database(calm_scenario, watch, older_release, database):
+    pre_approve(calm_scenario, watch)
+    fail(calm_scenario.bad)
+    database.disconnect()
+    poll_watch_now(watch)
+    rollback = Rollback.objects.get()
+    stakeholder = PersonFactory(organisation=calm_scenario.organisation, roles=["stakeholder"])
+    for client, path in [
+        (sign_in(stakeholder), rollback.incident.get_absolute_url()),
+        (make_api_client(stakeholder), f"/api/v1/incidents/{rollback.incident_id}"),
+    ]:
+        text = client.get(path, follow=True).text
+        assert "failed verification" in text
+        assert not [secret for secret in ("ALLOWED_HOSTS", "unreachable") if secret in text]
 
 
 def test_new_flag_in_the_same_build_is_to_be_turned_off(calm_scenario, watch, older_release):

@@ -14,8 +14,8 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.communications.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
@@ -29,6 +29,7 @@ from apps.rollbacks import proposals
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import (
     MAX_OPTION_VALUE_LENGTH,
@@ -93,12 +94,21 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     lines = (
         notice,
         f"{incident.reference} {incident.severity}: {incident.title}",
+        _describe_suggestion(person, incident),
         "Nothing runs until the plan is reviewed and approved or started.",
         f"Full form with a preview of the steps: {settings.BASE_URL}{reverse('rollbacks:new')}?incident={incident.pk}",
     )
     introduction = "\n".join(line for line in lines if line)
     form_context = {"incident": str(incident.pk), "playbook": selected.slug}
     return Form(PROPOSAL_FORM, title=TITLE, submit_label=TITLE, fields=fields, text=introduction, context=form_context)
+
+
+def _describe_suggestion(person: Person, incident: Incident) -> str:
+    """Return the suggested action, or "" if that is to roll back the code or the person may not see it."""
+    if not may(person, SEE_INTERNAL, incident.environment):
+        return ""
+    suggestion = list_recent_changes(incident).suggestion
+    return "" if suggestion.action == SuggestedAction.ROLL_BACK_CODE else suggestion.text
 
 
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
@@ -171,16 +181,18 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
         default = candidates.select_for_proposal(targets)
-        matches = [default] if default else []
+        matches = [default] if default and may_be_default(incident, default.deployment) else []
 
     live_version = environment.live.version if environment.live else "unknown"
+    if environment.live and environment.live.is_configuration_change:
+        live_version += f", after a {environment.live.configuration_note}"
     target_help = f"Last known live release: {live_version}. Defaults to the latest suitable release before it."
     field = FormField("target", "Roll back to", required=False, help=target_help)
     is_unlisted_or_ambiguous = requested and len(matches) != 1
     if is_unlisted_or_ambiguous:  # keep it in a text field, for the planner to look up after submission
         yield replace(field, initial=requested)
     elif targets:
-        options = tuple((str(target.deployment.pk), _format_target(target)) for target in targets)
+        options = tuple((str(target.deployment.pk), target.label) for target in targets)
         initial = str(matches[0].deployment.pk) if matches else ""
         yield replace(field, kind=FieldKind.SELECT, options=options, initial=initial)
 
@@ -188,13 +200,6 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if requested or any(target.needs_reason for target in targets):
         help_text = "Required for a release that was rolled back, is known bad or has a missing image."
         yield FormField("reason", "Reason", initial=values.get("reason", ""), required=False, help=help_text)
-
-
-def _format_target(target: candidates.Target) -> str:
-    label = " (configuration only)" if target.is_configuration_only else ""
-    is_suitable = target.is_eligible or target.is_fallback
-    status = target.eligibility.label if is_suitable else target.rejection_reason
-    return f"{target.deployment.version}{label}: {status}"
 
 
 def _build_input_field(declaration: Input, values: Mapping[str, str]) -> FormField:

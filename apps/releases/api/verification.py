@@ -57,7 +57,9 @@ def get_verification(request: Request, query: Query[VerificationQuery]) -> Deplo
     deployment = _find_newest(environment, query)
     if deployment and deployment.verification.state != VerificationState.PENDING and not environment.archived_at:
         # A configuration change keeps the version, so this verdict may be on what has just been replaced.
-        report = fetch_host_report(environment, within_seconds=HOST_TIMEOUT_SECONDS, refresh=True)
+        # A read-only token shares the cached report, so that it cannot use up the provider's rate limit.
+        refresh = any(scope != rest_api.READ for scope in request.token.scopes)
+        report = fetch_host_report(environment, within_seconds=HOST_TIMEOUT_SECONDS, refresh=refresh)
         if report and not report.problem:
             deployment = _find_newest(apply_host_report(environment, report), query)
     if deployment is None:

@@ -116,6 +116,15 @@ class Target:
         return "" if self.is_live else describe_staleness(self.deployment)
 
     @property
+    def label(self) -> str:
+        """Its text in a select: the version, and its status or the reason why it is unsuitable."""
+        is_suitable = self.is_eligible or self.is_fallback
+        status = self.eligibility.label if is_suitable else self.rejection_reason.rstrip(".")
+        scope = " (configuration only)" if self.is_configuration_only else ""
+        note = f", after a {self.deployment.configuration_note}" if self.deployment.is_configuration_change else ""
+        return f"{self.deployment.version}{scope}: {status}{note}"
+
+    @property
     def rejection_reason(self) -> str:
         """The first reason why this deployment cannot be the default rollback target, or ""."""
         if self.is_stuck:

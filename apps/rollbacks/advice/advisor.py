@@ -18,7 +18,7 @@ from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Deployment
 from apps.health.readings import exceeds_threshold, get_readings
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import get_recovery_deadline, rank_suspects
+from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
@@ -45,6 +45,7 @@ from apps.rollbacks.planning.applicable_steps import (
 )
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, StartCandidate, predict_start_policies
 from apps.rollbacks.planning.loss_order import sort_playbook_losses
+from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_changes
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, predict_database_steps
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
@@ -62,6 +63,7 @@ class IncidentAdvice:
     """The full assessment of an incident, with the ranked recovery options.
 
     `unusable_playbooks` lists playbooks that the decision matrix selects, each with the connections it lacks here.
+    `contrary_suggestion` is set if what changed before the incident speaks against a rollback to `target`.
     """
 
     incident: Incident
@@ -74,6 +76,7 @@ class IncidentAdvice:
     suspect: Deployment | None
     target: Deployment | None
     unusable_playbooks: tuple[tuple[str, str], ...]
+    contrary_suggestion: Suggestion | None
 
 
 def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None = None) -> IncidentAdvice:
@@ -88,13 +91,14 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
-    suspects = rank_suspects(incident)  # the deployments that may have caused the incident
-    suspect = suspects[0].deployment if suspects else None
-    target = find_rollback_target(incident)
+    changes = list_recent_changes(incident)
+    default_target = find_rollback_target(incident)
+    target = default_target.deployment if default_target else None
+    agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 
     connected_roles = incident.environment.connected_roles
     playbooks = _select_playbooks(incident, published, connected_roles)
-    offers = _build_rollback_offers(incident, target.deployment, playbooks) if target else []
+    offers = _build_rollback_offers(incident, target, playbooks) if target else []
     offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
 
     suggested = [definition for definition in definitions if definition.slug in matrix_result.playbooks]
@@ -107,9 +111,10 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
         advice=rank_options(matrix_result, offers, now=now, deadline=deadline),
         recovery_deadline=deadline,
         now=now,
-        suspect=suspect,
-        target=target.deployment if target else None,
+        suspect=changes.suspect.deployment if changes.suspect else None,
+        target=target,
         unusable_playbooks=tuple(unusable),
+        contrary_suggestion=None if agrees else changes.suggestion,
     )
 
 

@@ -86,8 +86,14 @@ class Suggestion:
     def title(self) -> str:
         return TITLES[self.action]
 
-    def agrees_with(self, target: Deployment, replaced: Deployment | None) -> bool:
-        """Return True if a rollback from `replaced` to `target` is consistent with the evidence."""
+    @property
+    def text(self) -> str:
+        return f"{self.title}. {self.reason}"
+
+    def agrees_with(self, target: Deployment | None, replaced: Deployment | None) -> bool:
+        """Return True if a rollback from `replaced` to `target`, or to any older build, fits the evidence."""
+        if target is None:
+            return self.action == SuggestedAction.ROLL_BACK_CODE
         if target == replaced:  # the playbook keeps the release, and may well repair the data or turn off flags
             return self.action != SuggestedAction.FIX_DEPENDENCY
         if target.has_same_release(replaced):
@@ -110,7 +116,7 @@ class RecentChanges:
         return Finding(
             level="ok" if suggestion.agrees_with(target, replaced) else "warning",
             code=SUGGESTION_FINDING_CODE,
-            text=f"{suggestion.title}. {suggestion.reason}",
+            text=suggestion.text,
             recent_changes=StoredRecentChanges(
                 suggested_action=suggestion.action,
                 changes=[StoredChange(kind=row.kind, at=row.at.isoformat(), text=row.text) for row in self.changes],

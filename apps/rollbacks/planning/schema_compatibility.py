@@ -298,10 +298,13 @@ def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> di
         return {}
     earliest_deployed_at = min(target.deployed_at for target in targets)
     releases = _list_releases_since(earliest_deployed_at, live)
-    # Load the changes seen in the database's schema since each target. Skip targets with the same code as `live`.
-    targets_with_other_code = [target for target in targets if target != live and not target.has_same_release(live)]
-    changes_by_target = load_evidence(targets_with_other_code, live) if targets_with_other_code else {}
-    return {target.pk: _build_verdict(target, live, releases, changes_by_target.get(target.pk)) for target in targets}
+    # Another deployment of the live release fits the schema exactly as well as the live one does.
+    compared = {target: live if target.has_same_release(live) else target for target in targets if target != live}
+    evidence_by_id = load_evidence(list(compared.values()), live) if compared else {}
+    return {
+        target.pk: _build_verdict(target, live, releases, evidence_by_id.get(compared.get(target, live).pk))
+        for target in targets
+    }
 
 
 def assess_live_release(live: Deployment) -> SchemaVerdict:

@@ -47,7 +47,7 @@ from apps.rollbacks.planning.available_playbooks import (
     list_available,
     list_unavailable,
 )
-from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
+from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -184,10 +184,7 @@ class ProposalPage:
             return {}
         recent_changes = list_recent_changes(self.incident)
         suggestion = recent_changes.suggestion
-        if preview.target:
-            agrees = suggestion.agrees_with(preview.target, preview.source)
-        else:
-            agrees = suggestion.action == SuggestedAction.ROLL_BACK_CODE
+        agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
 
     def _list_target_options(self, definition: Definition, inputs: dict[str, object]) -> list[TargetOption]:

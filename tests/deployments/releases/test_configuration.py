@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.utils import timezone
 
+from apps.accounts.visibility import Visibility
 from apps.deployments.models import Deployment
 from apps.detection.failed_verifications import VerificationFailure
 from apps.readiness.deploy_gate import evaluate_gate
@@ -132,6 +134,15 @@ def test_verify_returns_the_stored_verdict_if_the_host_is_unreachable(hosting, v
     hosting.problem = "Host did not respond."
     query = {"service": "portal", "environment": "production", "version": "v3.7"}
     assert make_api_client(ada).get("/api/v1/verification", query).json()["id"] == str(verified.pk)
+
+
+@pytest.mark.parametrize(("scope", "refresh"), [("read", False), ("write", True)])
+def test_read_only_token_cannot_force_a_query_of_the_host(verified, ada, monkeypatch, scope, refresh):
+    fetch = Mock(return_value=None)
+    monkeypatch.setattr("apps.releases.api.verification.fetch_host_report", fetch)
+    query = {"service": "portal", "environment": "production", "version": "v3.7"}
+    assert make_api_client(ada, scope).get("/api/v1/verification", query).status_code == 200
+    assert fetch.call_args.kwargs["refresh"] is refresh
 
 
 def test_rollback_to_a_configuration_that_was_never_registered_leaves_the_gate_open(hosting, verified):
@@ -290,3 +301,11 @@ def test_merge_keeps_the_configuration_change_and_adverse_evidence(eu, is_marked
     survivor.refresh_from_db()
     assert (survivor.configuration_note, survivor.configuration) == ("configuration change (API_URL)", "c2")
     assert (survivor.has_proven_build, survivor.adverse_evidence_at) == (not is_marked_bad, now)
+
+
+def test_gate_names_no_variable_of_an_environment_that_the_caller_cannot_see(eu, us):
+    register(eu)
+    register(eu, state="failed", env_changes=["API_URL"])
+    assert "API_URL" in str(evaluate_gate(us.service, us, "v1.2.0").warnings)
+    visibility = Visibility(environments=frozenset({us.pk}))
+    assert "API_URL" not in str(evaluate_gate(us.service, us, "v1.2.0", visibility=visibility).warnings)

@@ -115,10 +115,11 @@ class AdviceResponse(ResponseSchema):
 
     @classmethod
     def from_advice(cls, assessment: IncidentAdvice) -> Self:
+        contrary = assessment.contrary_suggestion
         return cls(
             answers=AdviceAnswers.model_validate(serialize_answers(assessment.answers)),
             severity=AdviceSeverity.from_advice(assessment),
-            reason=assessment.advice.reason,
+            reason=f"{contrary.text} {assessment.advice.reason}" if contrary else assessment.advice.reason,
             recover_by=assessment.recovery_deadline,
             target=AdviceTarget.model_validate(assessment.target) if assessment.target else None,
             options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.advice.options],

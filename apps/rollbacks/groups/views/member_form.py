@@ -9,6 +9,7 @@ from django import forms
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
+from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.models import Playbook
@@ -18,6 +19,7 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
+from apps.rollbacks.planning.recent_changes import may_be_default
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -62,6 +64,7 @@ class MemberForm(forms.Form):
         unfinished_run: Rollback | None = None,
     ) -> None:
         """Build one environment's row of the proposal form. `values` are its field values, without the form prefix."""
+        self.incident = scope.focus_on(incident, environment)
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
@@ -91,7 +94,7 @@ class MemberForm(forms.Form):
     def _populate_choices(self, playbooks: PlaybookOptions, max_stage: int) -> None:
         self._set_choices("stage", [(number, f"Stage {number}") for number in range(1, max_stage + 1)])
         self._set_choices("playbook", [(playbook.slug, playbook.name) for playbook, _ in playbooks])
-        target_choices = [(str(target.deployment.pk), _format_target(target)) for target in self.targets]
+        target_choices = [(str(target.deployment.pk), target.label) for target in self.targets]
         target_choices += [(release.reference, _format_hosted_release(release)) for release in self.unstored_releases]
         self._set_choices("target", [("", "Select a release"), *target_choices])
         if self.values.get("include_unregistered") and not self.unstored_releases:
@@ -167,12 +170,14 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
-        default_target = select_for_proposal(self.targets)
+        default = select_for_proposal(self.targets)
+        if default and not may_be_default(self.incident, default.deployment):
+            default = None
         input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         return {
             "stage": "1",
             "playbook": self.selected_playbook.slug if self.selected_playbook else "",
-            "target": str(default_target.deployment.pk) if default_target else "",
+            "target": str(default.deployment.pk) if default else "",
             **input_defaults,
         }
 
@@ -206,11 +211,3 @@ def _has_identifier(target: Target, identifier: str) -> bool:
 def _format_hosted_release(release: HostedDeployment) -> str:
     reference = "" if release.version == release.reference else f"{release.reference}; "
     return f"{release.version} ({reference}not registered)"
-
-
-def _format_target(target: Target) -> str:
-    """Return a release's label in the target list, with its status or the reason why it is unsuitable."""
-    is_suitable = target.is_eligible or target.is_fallback
-    status_text = target.eligibility.label.lower() if is_suitable else target.rejection_reason.rstrip(".")
-    prefix = "configuration only; " if target.is_configuration_only else ""
-    return f"{target.deployment.version} ({prefix}{status_text})"

@@ -13,11 +13,12 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
+from apps.incidents import scope
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.environment_status import list_statuses
 from apps.incidents.models import Incident
@@ -41,6 +42,7 @@ from apps.rollbacks.groups.views.review import list_schema_verdicts
 from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import build_summary_context
@@ -143,11 +145,20 @@ def _render_form(
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],  # the row to show expanded
         # `collect` lists each distinct item once, with the environments to which it applies.
         "schema_verdicts": collect(previews, lambda preview: list_schema_verdicts(preview.plan)),
+        "contrary_suggestions": collect(previews, _list_contrary_suggestions),
         "code_changes": collect(previews, _list_release_changes, key=_get_code_key),
     }
     if len(previews) < len(form.selected):  # an environment without a playbook has no preview
         context["is_loss_unknown"] = True
     return render(submission.request, "rollbacks/groups/new.html", context, status=422 if form.error else 200)
+
+
+def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
+    """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
+    if not may(preview.requester, SEE_INTERNAL, preview.environment):
+        return []
+    suggestion = list_recent_changes(scope.focus_on(preview.incident, preview.environment)).suggestion
+    return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 
 def _list_release_changes(preview: ProposalPreview) -> list[ProposalPreview]:
