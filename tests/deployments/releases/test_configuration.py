@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.deployments.models import Deployment
 from apps.detection.failed_verifications import VerificationFailure
 from apps.readiness.deploy_gate import evaluate_gate
@@ -30,6 +30,7 @@ from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.deployments.support.registration import get_commit, hosting
 from tests.deployments.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
+from tests.detection.support.failed_verification import add_scoped_person
 
 __all__ = ["_every_release_has_a_plan", "eu", "hosting", "staging", "us"]
 
@@ -307,5 +308,7 @@ def test_gate_names_no_variable_of_an_environment_that_the_caller_cannot_see(eu,
     register(eu)
     register(eu, state="failed", env_changes=["API_URL"])
     assert "API_URL" in str(evaluate_gate(us.service, us, "v1.2.0").warnings)
-    visibility = Visibility(environments=frozenset({us.pk}))
-    assert "API_URL" not in str(evaluate_gate(us.service, us, "v1.2.0", visibility=visibility).warnings)
+    client = make_api_client(add_scoped_person(us, [SEE, SEE_INTERNAL]), "read")
+    response = client.get("/api/v1/gate", {"service": us.service.slug, "environment": us.name, "version": "v1.2.0"})
+    assert response.status_code == 200, response.text
+    assert "API_URL" not in response.text
