@@ -75,7 +75,19 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
     _store_provider_urls(entries)
     for entry in entries:
         if entry.deployment and entry.hosted:
+            _replace_moving_reference(environment, entry.deployment, entry.hosted)
             store_hosted_configuration(entry.deployment, entry.hosted)
+
+
+def _replace_moving_reference(environment: Environment, deployment: Deployment, hosted: HostedDeployment) -> None:
+    """Give the provider's reference to a deployment that is stored under its version, as a registration can be.
+
+    That alias passes to the next configuration of the version, which would inherit this deployment's verdict.
+    """
+    has_moving_reference = hosted.configuration and hosted.version == deployment.reference != hosted.reference
+    if has_moving_reference and not environment.deployments.filter(reference=hosted.reference).exists():
+        deployment.replace_reference(hosted.reference)
+        deployment.save(update_fields=["reference", "aliases"])
 
 
 def _find_last_registered(deployments: Sequence[Deployment]) -> Deployment | None:

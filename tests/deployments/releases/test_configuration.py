@@ -155,6 +155,21 @@ def test_rollback_to_a_configuration_that_was_never_registered_leaves_the_gate_o
     assert check_gate(hosting.environment, "v3.7") == ""
 
 
+def test_release_registered_while_the_host_is_slow_keeps_its_verdict_to_itself(hosting, verified):
+    entry = hosting.deploy("v3.8", configuration="good", variables=build_variables())
+    registered = register(hosting.environment, "v3.8")  # without a report, so its reference is its version
+    assert hosting.poll() == registered
+
+    changed = replace(entry, reference="release-9", configuration="bad", variables=build_variables(DEBUG="1"))
+    hosting.entries[:1] = [replace(changed, created_at=timezone.now()), replace(entry, aliases=())]
+    hosting.live = changed.reference
+    live = hosting.poll()
+    assert live != registered
+    assert (live.verification_state, live.changed_variables) == ("pending", ["DEBUG"])
+    assert hosting.environment.deployments.filter(version="v3.8").count() == 2
+    assert hosting.register("v3.8") == live
+
+
 def test_restart_is_no_configuration_change(hosting, verified):
     reconfigure(hosting)
     restarted = hosting.poll()
