@@ -302,7 +302,7 @@ class Classifier:
         if self.settings.services:
             return Classification(Role.OTHER, "is not listed in “services”")
         if service in main_services:
-            reason = "is built from the project" if service.is_built else "is the likeliest main service"
+            reason = "is built from the project" if service.is_built else "looks like a main service"
             return Classification(Role.APPLICATION, reason)
         relation = next(filter(None, map(service.describe_relation, main_services)), "")
         is_replica = service.has_data_port and service.storage

@@ -238,7 +238,9 @@ def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:
     if not go_live.is_known:
         yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was already live when monitoring began.")
     elif rollout.changes_code:
-        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was deployed.")
+        is_first_time_live = deployment.served_at in (None, go_live.at)
+        verb = "was deployed" if is_first_time_live else "went live again"  # as after a rollback
+        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} {verb}.")
     elif not rollout.changes_configuration:
         yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was deployed again.")
     if rollout.change and rollout.changes_configuration:
