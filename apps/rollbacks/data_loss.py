@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
+from django.db.models import Case, Exists, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
 
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
@@ -18,6 +18,10 @@ from apps.rollbacks.states import StepState
 from rollback_portal.sdk.contract import Risk
 
 HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
+PLAN_TEXT = Func("canonical", Value("UTF8"), function="convert_from", output_field=TextField())
+HAS_SCHEMA_RISK = Exists(
+    Plan.objects.alias(text=PLAN_TEXT).filter(pk=OuterRef("plan_id"), text__contains='"schema_risk":')
+)
 
 
 @dataclass(frozen=True)
@@ -33,27 +37,29 @@ def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
     """Load what `get_losses` needs to tell which of each run's planned data losses happened.
 
     A run is incomplete if a step did not succeed or was undone. Only such a run can have avoided a planned loss, so
-    only for those are the plan (`incomplete_plan`) and the steps (`loss_steps`) loaded.
+    only for those are the plan (`loss_plan`) and the steps (`loss_steps`) loaded. A plan with a schema risk is too.
     """
     plan_document = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
     incomplete_run_steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(
         rollback__approval_request__losses=[]
     )
-    needs_plan = HAS_PLANNED_LOSS & Q(_is_incomplete("pk"))
+    needs_plan = HAS_PLANNED_LOSS & Q(_is_incomplete("pk") | HAS_SCHEMA_RISK)
     return (
         runs.select_related("approval_request")
-        .annotate(incomplete_plan=Case(When(needs_plan, then=plan_document)))
+        .annotate(loss_plan=Case(When(needs_plan, then=plan_document)))
         .prefetch_related(Prefetch("steps", incomplete_run_steps.prefetch_related("attempts"), to_attr="loss_steps"))
     )
 
 
 def get_losses(run: Any) -> list[str]:
     """Return the data losses of a run loaded with `prefetch_loss_data`. Uncertain ones are marked as unconfirmed."""
-    # These attributes are empty if every step took effect, in which case the run caused every approved loss.
-    if run.incomplete_plan is None or not run.loss_steps:
+    if run.loss_plan is None:
         return list(run.approval_request.losses)
+    plan = parse_plan(run.loss_plan)
+    if not run.loss_steps:  # every step took effect
+        return _list_planned_losses(plan)
     losses = []
-    for loss in list_loss_statuses(run.loss_steps, parse_plan(run.incomplete_plan)):
+    for loss in list_loss_statuses(run.loss_steps, plan):
         if loss.is_confirmed:
             losses.append(loss.text)
         elif loss.is_possible:
@@ -66,10 +72,16 @@ def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
     A run with unsuccessful or undone steps may have avoided the loss. Those runs are loaded now and checked in Python.
     """
-    incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "approval_request__losses")
-    lossless_ids = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
+    uncertain = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk") | HAS_SCHEMA_RISK)
+    uncertain = uncertain.only("organisation", "approval_request__losses")
+    lossless_ids = [run.pk for run in prefetch_loss_data(uncertain) if not get_losses(run)]
     has_lost_data = HAS_PLANNED_LOSS & ~Q(pk__in=lossless_ids)
     return runs.alias(lost_data=Case(When(has_lost_data, then=True), default=False))
+
+
+def _list_planned_losses(plan: PlanDocument) -> list[str]:
+    """Omit the warning that the target may not fit the schema. Approvers accept it like a loss, but nothing is lost."""
+    return [loss for loss in plan["losses"] if loss != plan.get("schema_risk")]
 
 
 def _is_incomplete(run_field: str) -> Exists:
@@ -94,7 +106,7 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
         main_positions = set(effects)  # every step that can change something
 
     losses = []
-    for loss in plan["losses"]:
+    for loss in _list_planned_losses(plan):
         causing_positions = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
         if causing_positions:  # these steps declare the loss, so any one of them completing confirms it
             is_confirmed = any(position in completed for position in causing_positions)

@@ -14,7 +14,7 @@ from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.schedule import get_due_sources
 from apps.deployments.models import Environment
-from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks import data_loss, lifecycle, proposals
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.models import Rollback
@@ -126,6 +126,18 @@ def test_remaining_change_must_still_be_accepted(scenario, release_with):
     assert plan["steps"][0]["parameters"]["script"] == SQL.replace("currency", "{target.version}")
     assert (plan["schema"]["met"], plan["schema"]["repair"]["is_complete"]) == (False, False)
     assert "v2.31.0 may fail against the current database, which has changes to orders.note" in plan["losses"]
+
+
+def test_accepted_schema_risk_is_not_reported_as_lost_data(scenario, release_with):
+    release_with(DROP_NOTE, role="database")
+    rollback = proposals.propose(*prepare(scenario, ONLY_HOSTING, repair_schema=False))
+    assert rollback.approval_request.losses
+    approve(rollback, scenario.ava)
+    approve(rollback, scenario.cleo)
+    assert scenario.run(rollback).state == "succeeded"
+    assert data_loss.get_losses(data_loss.prefetch_loss_data(Rollback.objects.all()).get()) == []
+    assert not data_loss.alias_lost_data(Rollback.objects.all()).filter(lost_data=True).exists()
+    assert data_loss.list_loss_statuses(rollback.steps.all(), load_plan(rollback)) == []
 
 
 def test_approvers_of_the_repair_are_predicted_when_planning_times_out(scenario, release_with):

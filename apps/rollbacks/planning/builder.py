@@ -133,7 +133,6 @@ class PlanDraft:
 
 def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = True) -> PlanDraft:
     """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
-    is_rollback = proposal_input.definition.kind == "rollback"
     schema_verdict = _assess_schema(proposal_input)
     reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
     environment = proposal_input.environment
@@ -183,10 +182,12 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     # Optional keys are omitted when empty, so that plans without them keep their hash.
     if risks := _collect_risks(steps):
         document["risks"] = risks
+    if schema_verdict.loss:
+        document["schema_risk"] = schema_verdict.loss
     if changes_production:
         # Postgres requires an approval for a production change, unless this names a rule that waives it.
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
-    if is_rollback and schema_verdict.has_evidence:
+    if definition.kind == "rollback" and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
     _add_playbook_sections(document, proposal_input, [*omitted_steps, *skipped_checks], placeholder_values)
     canonical = to_canonical_json(document)

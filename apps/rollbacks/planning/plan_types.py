@@ -285,6 +285,7 @@ class PlanDocument(PlanHeader):
     steps: list[StepSpec]
     stays: list[str]  # what the plan does not revert
     risks: NotRequired[list[str]]  # those of all steps
+    schema_risk: NotRequired[str]  # the entry of `losses` that warns of an incompatible schema
     production: NotRequired[ProductionChange]
     schema: NotRequired[SchemaVerdictSpec]  # only with evidence; see `get_plan_verdict`
     left_out: NotRequired[list[OmittedStepSpec]]
