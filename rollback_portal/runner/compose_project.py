@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 import shutil
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
@@ -16,6 +15,7 @@ from typing import IO, Any, NamedTuple
 
 from rollback_portal.runner.compose_files import HOLD_WARNING_VARIABLE, find_assignment, read_file
 from rollback_portal.runner.compose_images import Image, ImageName, is_series_of, shorten_id
+from rollback_portal.runner.compose_output import list_progress, redact_output
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets import JobContext, JobRejectedError
@@ -33,7 +33,6 @@ CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful
 STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
 ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 MAX_ERROR_LINE_LENGTH = 300
-ENV_FILE_ERROR_PATTERN = re.compile(r"(failed to (?:read|load) (?:env file )?\S+(?: line \d+)?).*")  # quotes a value
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
 
@@ -154,8 +153,11 @@ class Project:
         return self._run(["docker", *arguments], {}, capture)
 
     def run_compose(self, *arguments: str) -> JobResult:
-        """Run Compose as the team does, and stream its output."""
-        return self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=False)
+        """Run Compose as the team does, and log its progress once it has ended."""
+        result = self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=True)
+        for line in list_progress(result):
+            self.context.log(line)
+        return redact_output(result)
 
     def list_files(self) -> ComposeFiles:
         """Return the files that Compose loads, and the one that takes precedence, which may not exist yet."""
@@ -276,8 +278,10 @@ class Project:
     def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
         profiles = ["--profile=*"] if self.selected_services else []
         result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
+        if not has_succeeded(result):
+            raise JobRejectedError(describe_failure("docker compose config", redact_output(result)))
         try:
-            values = json.loads(self._get_stdout(result, "docker compose config"))
+            values = json.loads(result.data["stdout"])
             services = values["services"]
             if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
                 services = {name: service for name, service in services.items() if name in self.selected_services}
@@ -329,7 +333,7 @@ def describe_failure(command: str, result: JobResult) -> str:
     lines = result.output.strip().splitlines()
     if not lines:
         return f"{summary}."
-    last_line = ENV_FILE_ERROR_PATTERN.sub(r"\1 is invalid", lines[-1].strip().rstrip("."))
+    last_line = lines[-1].strip().rstrip(".")
     return f"{summary}: {last_line[:MAX_ERROR_LINE_LENGTH]}."
 
 

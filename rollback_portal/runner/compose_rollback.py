@@ -140,7 +140,7 @@ class Rollback:
         if not error_message and self.restarted_services:
             result = self.project.run_compose(*self._build_up_arguments(wait_seconds))
             if result.status in (JobStatus.TIMED_OUT, JobStatus.STOPPED, JobStatus.INTERRUPTED):
-                return result  # Compose did not finish, so the containers are not verified
+                return JobResult(result.status, result.message)  # unfinished, so the containers are not verified
             if not has_succeeded(result):
                 error_message = describe_failure("docker compose up", result)
         try:

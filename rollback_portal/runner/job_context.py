@@ -40,7 +40,7 @@ class RunningJob:
 
         def write_to_logs(text: str) -> None:
             process_log.append(text)
-            if not capture:  # an error from `docker compose config` can quote a secret
+            if not capture:  # output from `docker compose` can quote a secret
                 self.output.append(text)
 
         def mask_and_log(chunk: bytes) -> None:
