@@ -189,6 +189,11 @@ def is_awaiting_data(evidence: Evidence, now: datetime) -> bool:
     return any(series.is_awaiting_data(now) for series in _list_series(evidence, now) if not series.is_url)
 
 
+def list_failed_series(evidence: Evidence, now: datetime) -> set[SeriesKey]:
+    """Return the series whose samples up to `now` show a regression."""
+    return {assessment.key for assessment in _assess(evidence, now) if assessment.status is Status.FAILED}
+
+
 def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
     assessments = [series.assess() for series in _list_series(evidence, now)]
     host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]

@@ -19,6 +19,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
 from apps.health.metrics import has_metric_source
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.series import SeriesKey
 from apps.health.window import MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification
@@ -164,6 +165,13 @@ def restart_after_clock_jump(now: datetime) -> None:
     unfinished = ReleaseObservation.objects.filter(finished_at=None)
     unfinished.update(started_at=None, ends_at=None, next_check_at=now, next_metrics_at=None)
     VerificationSample.objects.filter(observation__in=unfinished).delete()
+
+
+def list_regressed_series(observation: ReleaseObservation | None) -> set[SeriesKey]:
+    """Return the series in which a finished observation found a regression, as far as its stored samples show."""
+    if not (observation and observation.found_regression and observation.window and observation.finished_at):
+        return set()
+    return decision.list_failed_series(_load_evidence(observation, observation.window), observation.finished_at)
 
 
 def _is_replayed(sample: VerificationSample, window: Window, until: datetime) -> bool:

@@ -21,6 +21,7 @@ from apps.deployments.history_models import LivePeriod
 from apps.deployments.locks import lock_environment
 from apps.deployments.models import Environment
 from apps.deployments.monitoring import MONITORING_SOURCE
+from apps.deployments.verification import VerificationState
 from apps.health import rounds
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
@@ -28,6 +29,7 @@ from apps.health.series import SeriesKey, group_by_series
 from apps.health.source_changes import find_last_change
 from apps.releases.dependencies import list_failures
 from apps.releases.tracking.live_release import withdraw_rollback_marks
+from apps.releases.verification.observations import list_regressed_series
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
@@ -118,22 +120,32 @@ def _evaluate(run: Rollback, environment: Environment, period: LivePeriod, now: 
     end = start + 2 * SAMPLE_PERIOD
     if now < end:
         return None
+    since = min(run.incident.started_at, run.approved_at) - MAX_VERIFICATION_DELAY
     # Whoever chooses what is measured can make any release look broken.
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], now)
-    if changed_at and changed_at > min(run.incident.started_at, run.approved_at) - MAX_VERIFICATION_DELAY:
+    if changed_at and changed_at > since:
         return Result(events.EFFECT_UNKNOWN, "The monitoring settings changed around the time of the incident.")
 
     if result := _compare_probes(run, environment, start, min(end, period.ended_at or end)):
         return result
 
     deadline = start + MAX_VERIFICATION_DELAY
-    regressions = ReleaseObservation.objects.filter(found_regression=True, finished_at__lte=deadline)
-    had_regression = regressions.filter(live_period__deployment=run.previous_id).exists()
-    if had_regression and regressions.filter(live_period=period).exists():
-        return Result(events.DID_NOT_HELP, f"Verification found a regression on {run.target.version} too.")
+    if _has_same_regression(run, period, since, deadline):
+        return Result(events.DID_NOT_HELP, f"Verification found the same regression on {run.target.version}.")
     if now < deadline and period.ended_at is None:
         return None
     return Result(events.EFFECT_UNKNOWN, "The portal did not measure the failure both before and after the switch.")
+
+
+def _has_same_regression(run: Rollback, period: LivePeriod, since: datetime, until: datetime) -> bool:
+    """Return whether the target's `period` regressed in every series that was failing before the run."""
+    conclusive = ReleaseObservation.objects.filter(
+        Q(found_regression=True) | Q(state=VerificationState.VERIFIED), finished_at__range=(since, until)
+    ).order_by("finished_at")
+    after = list_regressed_series(conclusive.filter(live_period=period).first())
+    replaced = conclusive.filter(live_period__deployment=run.previous_id, live_period__ended_at__gte=run.approved_at)
+    before = list_regressed_series(replaced.filter(live_period__started_at__lte=period.started_at).last())
+    return bool(before) and before <= after
 
 
 def _compare_probes(run: Rollback, environment: Environment, start: datetime, end: datetime) -> Result | None:

@@ -8,7 +8,7 @@ from django.db import transaction
 from apps.core.clock import frozen_at
 from apps.deployments import events as deployment_events
 from apps.deployments import lifecycle
-from apps.health.models import ProbeRound, ReleaseObservation
+from apps.health.models import ProbeRound, ReleaseObservation, VerificationSample
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.merging import merge_deployments
@@ -115,15 +115,47 @@ def test_failure_after_a_change_to_the_monitoring_unblocks_nothing(scenario, run
     assert not passes_gate(scenario)
 
 
-@pytest.mark.parametrize(("minutes_later", "helped"), [(3, False), (18, None)])
-def test_regression_in_both_releases_shows_that_it_did_not_help(scenario, run, minutes_later, helped):
-    for deployment, minutes in ((scenario.bad, -1), (scenario.good, minutes_later)):
-        ReleaseObservation.objects.create(
+def observe(run, deployment, minutes, failing):
+    """Store a five-minute observation that finished `minutes` after the run's approval. `failing` lists paths."""
+    end = run.approved_at + timedelta(minutes=minutes)
+    start = end - timedelta(minutes=5)
+    observation = ReleaseObservation.objects.create(
+        organisation=run.organisation,
+        live_period=deployment.live_periods.latest("started_at"),
+        created_at=start,
+        started_at=start,
+        ends_at=end,
+        finished_at=end,
+        state="inconclusive" if failing else "verified",
+        found_regression=bool(failing),
+    )
+    VerificationSample.objects.bulk_create(
+        VerificationSample(
             organisation=run.organisation,
-            live_period=deployment.live_periods.latest("started_at"),
-            created_at=run.approved_at,
-            finished_at=run.approved_at + timedelta(minutes=minutes),
-            state="inconclusive",
-            found_regression=True,
+            observation=observation,
+            path=path,
+            measured_at=start + timedelta(seconds=seconds),
+            requests=5,
+            failures=5 * (path in failing),
         )
+        for seconds in range(10, 300, 10)
+        for path in ("/", "/cart")
+    )
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "helped"),
+    [
+        pytest.param({-1: ["/"]}, {6: ["/", "/cart"]}, False, id="same"),
+        pytest.param({-1: ["/"]}, {18: ["/"]}, None, id="late"),
+        pytest.param({-600: ["/"]}, {6: ["/"]}, None, id="old"),
+        pytest.param({-9: ["/"], -1: []}, {6: ["/"]}, None, id="recovered"),
+        pytest.param({-1: ["/", "/cart"]}, {6: ["/cart"]}, None, id="other path"),
+    ],
+)
+def test_only_the_same_regression_shows_that_it_did_not_help(scenario, run, before, after, helped):
+    for deployment, observations in ((scenario.bad, before), (scenario.good, after)):
+        for minutes, failing in observations.items():
+            observe(run, deployment, minutes, failing)
     assert assess(run) is helped
+    assert passes_gate(scenario) is (helped is False)
