@@ -67,9 +67,16 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
             warm_up_end = candidate.started_at + timedelta(seconds=environment.monitoring.warm_up_seconds)
             samples = _prefer_rounds(samples, _drop_restarts(loader.load_rounds(candidate, rollout_start), warm_up_end))
         if samples:
-            name = "its earlier attempt" if candidate.deployment == period.deployment else candidate.deployment.version
+            name = _name_baseline(candidate.deployment, period.deployment)
             return Baseline(_copy_as_baseline(samples), name, was_failing)
     return Baseline(previous_was_failing=was_failing)
+
+
+def _name_baseline(baseline: Deployment, deployment: Deployment) -> str:
+    if baseline == deployment:
+        return "its earlier attempt"
+    is_reconfigured = deployment.is_configuration_change and deployment.has_same_release(baseline)
+    return "the earlier configuration" if is_reconfigured else baseline.version
 
 
 def _iter_candidates(

@@ -87,7 +87,7 @@ def find_code_changes(live: Deployment, target: Deployment, *, is_queued: bool =
     live_sha = get_sha(live)
     target_sha = get_sha(target)
     if not live_sha or not target_sha:
-        versions = " or ".join(deployment.version for deployment in (live, target) if not get_sha(deployment))
+        versions = " or ".join(dict.fromkeys(row.version for row in (live, target) if not get_sha(row)))
         return CodeChanges(
             live, target, ComparisonStatus.UNKNOWN_COMMIT, error=f"No commit SHA is recorded for {versions}."
         )

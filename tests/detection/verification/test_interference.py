@@ -300,3 +300,14 @@ def test_release_that_returns_between_two_checks_stays_pending(team):
 
     assert team.run(release, 1).state == "pending"
     assert team.run(release).state == "verified"
+
+
+def test_configuration_change_is_compared_with_the_earlier_configuration(team):
+    release = team.deploy("v1")
+    team.run(release)
+    changed = team.deploy("v1-changed")
+    release.refresh_from_db()
+    type(changed).objects.filter(pk=changed.pk).update(release=release.release, is_configuration_change=True)
+    team.site.latency_seconds = 1
+
+    assert "(5 ms with the earlier configuration)" in team.run(changed).reason
