@@ -178,9 +178,13 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
 
 
 def may_be_default(incident: Incident, target: Deployment) -> bool:
-    """Return False if the target would change the code, although only the configuration changed."""
+    """Return False if the target would change the code, although the configuration is the likely cause."""
     live = incident.environment.live
-    if live is None or not live.is_configuration_change or target == live or target.has_same_release(live):
+    if live is None or target == live or target.has_same_release(live):
+        return True
+    # A restored build runs with the configuration of the deployment that it replaced.
+    has_later_configuration = live.configuration and live.went_live_at != live.served_at
+    if not live.is_configuration_change and not has_later_configuration:
         return True
     cause = _select_cause(_list_rollouts(incident))
     return _suggest_for_rollout(incident, cause).action != SuggestedAction.RESTORE_CONFIGURATION
@@ -190,7 +194,7 @@ def require_matching_default(incident: Incident, target: Deployment) -> None:
     """Raise `InvalidInputError` unless `may_be_default`."""
     if not may_be_default(incident, target):
         raise InvalidInputError(
-            "Only the configuration changed, and no earlier configuration is known to be good and available. "
+            "The configuration is the likely cause, and no earlier one is known to be good and available. "
             "Correct the configuration, or select a target.",
             field="target",
             code="no_known_good_target",
@@ -221,9 +225,9 @@ def _compare_with_predecessor(suspect: Suspect) -> DeploymentChange | None:
         return None
     change = compare_deployments(replaced.deployment, deployment)
     was_restored = any(row.went_live_at and row.went_live_at > at for row in (replaced.deployment, deployment))
-    if was_restored and change.is_build_changed and change.is_configuration_changed:
+    names = tuple(deployment.changed_variables)
+    if was_restored and change.is_build_changed and (names or change.is_configuration_changed):
         # A restored build can report the configuration that it runs with now, so use what was stored at the time.
-        names = tuple(deployment.changed_variables)
         return replace(change, variables=names, is_configuration_changed=True if names else None)
     return change
 
@@ -334,5 +338,10 @@ def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestio
             return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason)
     ineffective_rollbacks = Event.objects.for_incident(incident.pk).filter(kind=events.DID_NOT_HELP.name)
     if deployment.rolled_back_to_id and not deployment.rolled_back_by and ineffective_rollbacks.exists():
-        return Suggestion(SuggestedAction.INVESTIGATE, f"Rolling back {deployment.version} did not help.")
+        reason = f"Rolling back {deployment.version} did not help."
+        live = incident.environment.live
+        is_still_live = live and deployment.configuration and live.configuration == deployment.configuration
+        if cause.changes_configuration and is_still_live:
+            return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, f"{reason} Its configuration is still live.")
+        return Suggestion(SuggestedAction.INVESTIGATE, reason)
     return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)

@@ -9,11 +9,12 @@ from apps.core.clock import frozen_at
 from apps.deployments import events as deployment_events
 from apps.deployments import lifecycle
 from apps.health.models import ProbeRound, ReleaseObservation, VerificationSample
+from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.merging import merge_deployments
 from apps.releases.verdicts import get_verdict
-from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -72,6 +73,22 @@ def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run
     assert "did not help" in feed
     for page in (run, scenario.incident):
         assert f"{run.reference} did not help" in sign_in(scenario.rae).get(page.get_absolute_url()).text
+
+
+def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario, run):
+    probe(run, -120, 400, failing="/")
+    assert assess(run) is False
+    deployments = scenario.environment.deployments
+    deployments.update(configuration="bad")  # the target now reports the configuration that it runs with
+    deployments.filter(pk=scenario.bad.pk).update(env_changes=[{"name": "ALLOWED_HOSTS", "change": "changed"}])
+    older = DeploymentFactory(environment=scenario.environment, version="v2.29.0", hours_ago=300)
+    incident = Incident.objects.get(pk=scenario.incident.pk)
+
+    recent = list_recent_changes(incident)
+
+    assert "ALLOWED_HOSTS changed." in [change.text for change in recent.changes]
+    assert recent.suggestion.action == "restore_configuration"
+    assert not may_be_default(incident, older)
 
 
 def test_exemption_from_the_pin_survives_a_merge(scenario, run):
