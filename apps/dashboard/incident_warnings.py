@@ -55,8 +55,9 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
         warnings.still_running = list_still_running(incident, person)
     if related_rows.has_overlapping_incidents or has_several_environments:
         warnings.merge_suggestions = list_merge_suggestions(incident, person)
-    if any(run.approved_at for run in situation.runs):
-        warnings.ineffective_rollbacks = effectiveness.describe_ineffective(situation.runs)
+    runs_without_panel = [run for run in situation.runs if run.group_id or run != situation.current_run]
+    if any(run.approved_at for run in runs_without_panel):
+        warnings.ineffective_rollbacks = effectiveness.describe_ineffective(runs_without_panel)
     if related_rows.has_open_pages:
         warnings.paging_statuses = list_unacknowledged(incident)
     if related_rows.has_pending_acknowledgements:

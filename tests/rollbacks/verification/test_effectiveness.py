@@ -75,6 +75,13 @@ def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run
         assert f"{run.reference} did not help" in sign_in(scenario.rae).get(page.get_absolute_url()).text
 
 
+def test_incident_has_one_notice_that_the_rollback_did_not_help(scenario, run):
+    probe(run, -120, 400, failing="/")
+    assert assess(run) is False
+    page = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
+    assert page.count("data-ineffective") + page.count("data-effect=") == 1
+
+
 def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario, run):
     probe(run, -120, 400, failing="/")
     assert assess(run) is False
