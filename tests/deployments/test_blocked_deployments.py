@@ -93,3 +93,10 @@ def test_older_runner_reports_a_pulled_release(poll):
     assert list_blocked_versions() == ["v8"]
     poll()
     assert announce_blocked_deployments() == 0, "the hold has been lifted"
+
+
+def test_archived_environment_is_not_announced(poll):
+    environment = poll(blocked_images="shop:v9")
+    environment.archived_at = timezone.now()
+    environment.save(update_fields=["archived_at"])
+    assert (list_blocked_versions(), announce_blocked_deployments()) == (["shop:v9"], 0)

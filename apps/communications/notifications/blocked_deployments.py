@@ -41,7 +41,7 @@ def get_recently_blocking_pins() -> QuerySet[Pin]:
         occurred_at__gt=Now() - MAX_AGE,
         pin_id=Cast(OuterRef("pk"), TextField()),
     )
-    return Pin.objects.filter(Exists(events), lifted_at=None, holds=True)
+    return Pin.objects.filter(Exists(events), lifted_at=None, holds=True, environment__archived_at=None)
 
 
 @periodic_task("announce blocked deployments", interval_seconds=5, due=[get_recently_blocking_pins])
