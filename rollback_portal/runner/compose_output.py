@@ -15,7 +15,8 @@ SAFE_ERROR_PATTERN = re.compile(
     r"^failed to (?:read|load) (?:env file )?[^\s:]+(?:: line \d+)?|^env file \S+ not found|^validating [^\s:]+"
     r"|^(?:error while interpolating|invalid interpolation format for) [\w.-]*\w"
     r"(?:[.\[\]]*: required variable \w+ is missing a value)?|^(?:go-)?yaml(?:: line \d+| load error)"
-    r"|^(?:open|stat) /[^\s:]+|^unknown flag: --[a-z-]+|is not a docker command|no configuration file provided"
+    r"|(?:open|stat) /[^\s:]+(?=: permission denied|: no such file)"
+    r"|^unknown flag: --[a-z-]+|is not a docker command|no configuration file provided"
     r"|container \S+ (?:is unhealthy|exited \(\d+\))|application not healthy|Cannot connect to the Docker daemon"
     r"|port is already allocated|address already in use|executable file not found|No such image"
     r"|permission denied|no such file or directory|no space left on device",
