@@ -11,6 +11,7 @@ from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.rule_lifecycle import create_rule
 from apps.communications.chat.proposal_form import build_proposal_form
 from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.models import SchemaSource
 from apps.deployments.models import Dependency, Deployment, Environment
@@ -30,7 +31,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
 from tests.incidents.factories import IncidentFactory
-from tests.rollbacks.conftest import get_deployment_id
+from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import list_preselected_targets, post_proposal
 
 __all__ = ["allow_loopback", "postgres", "scratch_connection"]
@@ -250,3 +251,17 @@ def test_new_flag_in_the_same_build_is_to_be_turned_off(calm_scenario, watch, ol
         env_changes=[], is_configuration_change=False, flags=["new-share-links"]
     )
     assert_waits(calm_scenario, trigger(calm_scenario, watch), "turn_off_flags")
+
+
+def test_waiver_does_not_let_one_person_restore_a_configuration(calm_scenario, older_release):
+    create_rule(calm_scenario.organisation, by=SYSTEM, rule_input={"name": "Waiver", "kinds": ["rollback.start"]})
+    calm_scenario.incident = IncidentFactory(environment=calm_scenario.environment)
+    playbook = ONLY_HOSTING.replace("[founder, client-success-lead]", "[]")
+    code_rollback = calm_scenario.propose(playbook, older_release)
+    assert code_rollback.approval_request.slots.count() == 0
+
+    rollback = calm_scenario.propose(playbook.replace("only-hosting", "restore"))
+
+    with pytest.raises(ApplicationError):
+        calm_scenario.start(rollback)
+    assert rollback.approval_request.slots.count() == 1

@@ -62,8 +62,10 @@ from apps.rollbacks.planning.target_check import is_configuration_only, list_tar
 from apps.rollbacks.planning.unattended_steps import DrillSteps
 from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.contract import Risk
+from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 
 PLAN_FORMAT_VERSION = 1
+CONFIGURATION_POLICY_NAME = "Restoring a configuration requires approval"
 
 
 @dataclass(frozen=True)
@@ -326,6 +328,10 @@ def _evaluate_start_policy(
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule)
     if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule, repair_step.POLICY_NAME)
+    restores_configuration = any(step.get("parameters", {}).get(RESTORE_CONFIGURATION.name) for step in steps)
+    if in_production and (restores_configuration or proposal_input.target.has_same_release(proposal_input.previous)):
+        # A waiver does not cover this, because an earlier value may be a password that has been rotated.
+        return evaluate_automatic_action(proposal_input.environment, situation, default_rule, CONFIGURATION_POLICY_NAME)
     return evaluate_situation(proposal_input.requester.organisation_id, situation, default_rule)
 
 
