@@ -172,7 +172,6 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirmation_text = environment.service.slug if losses or is_destructive else ""  # approvers must type it
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production)
-
     document: PlanDocument = {
         **_build_header(proposal_input),
         "approvals": policy_decision.as_plan(),
