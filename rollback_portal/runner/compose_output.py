@@ -1,7 +1,4 @@
-"""Selects the parts of Compose's output that may leave the server.
-
-Compose quotes values and fragments of them, which masking would miss. So only text of a known form is kept.
-"""
+"""An allowlist for Compose's output, which quotes fragments of secrets that masking would miss."""
 
 from __future__ import annotations
 
@@ -25,12 +22,7 @@ SAFE_ERROR_PATTERN = re.compile(
 REDACTION_NOTE = "Its output can quote secrets, so run the command on the server to see all of it"
 
 
-def list_progress(result: JobResult) -> list[str]:
-    """Return the lines, such as "Container shop-web-1 Started", from a captured process."""
-    return PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}")
-
-
 def redact_output(result: JobResult) -> JobResult:
-    """Return the result of a captured process with one line of output, which names the error if its form is known."""
+    """Return the result of a captured process with `output` reduced to one line, which names any known error."""
     error = ": ".join(dict.fromkeys(SAFE_ERROR_PATTERN.findall(result.output)))
-    return replace(result, output=f"{error or 'unrecognised error'}. {REDACTION_NOTE}", data={})
+    return replace(result, output=f"{error or 'unrecognised error'}. {REDACTION_NOTE}")

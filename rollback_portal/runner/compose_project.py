@@ -15,7 +15,7 @@ from typing import IO, Any, NamedTuple
 
 from rollback_portal.runner.compose_files import HOLD_WARNING_VARIABLE, find_assignment, read_file
 from rollback_portal.runner.compose_images import Image, ImageName, is_series_of, shorten_id
-from rollback_portal.runner.compose_output import list_progress, redact_output
+from rollback_portal.runner.compose_output import PROGRESS_PATTERN, redact_output
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets import JobContext, JobRejectedError
@@ -155,7 +155,7 @@ class Project:
     def run_compose(self, *arguments: str) -> JobResult:
         """Run Compose as the team does, and log its progress once it has ended."""
         result = self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=True)
-        for line in list_progress(result):
+        for line in PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}"):
             self.context.log(line)
         return redact_output(result)
 
@@ -278,10 +278,8 @@ class Project:
     def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
         profiles = ["--profile=*"] if self.selected_services else []
         result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
-        if not has_succeeded(result):
-            raise JobRejectedError(describe_failure("docker compose config", redact_output(result)))
         try:
-            values = json.loads(result.data["stdout"])
+            values = json.loads(self._get_stdout(redact_output(result), "docker compose config"))
             services = values["services"]
             if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
                 services = {name: service for name, service in services.items() if name in self.selected_services}
@@ -333,8 +331,7 @@ def describe_failure(command: str, result: JobResult) -> str:
     lines = result.output.strip().splitlines()
     if not lines:
         return f"{summary}."
-    last_line = lines[-1].strip().rstrip(".")
-    return f"{summary}: {last_line[:MAX_ERROR_LINE_LENGTH]}."
+    return f"{summary}: {lines[-1].strip().rstrip('.')[:MAX_ERROR_LINE_LENGTH]}."
 
 
 def parse_process_settings(
