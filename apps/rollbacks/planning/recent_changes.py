@@ -260,7 +260,7 @@ def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:
 def _describe_migration(migration: ObservedChange) -> str:
     other_count = migration.object_count - 1
     names = f"{migration.names[0]} and {other_count} more" if other_count else migration.names[0]
-    return f"A {'breaking' if migration.may_break else 'compatible'} change to {names} was first seen."
+    return f"A {'breaking' if migration.may_break else 'compatible'} migration was first seen. It changed {names}."
 
 
 def _iter_unknowns(
