@@ -119,7 +119,7 @@ def _format_report(report: Readiness) -> str:
     if report["unknown_reason"]:
         lines.append(report["unknown_reason"]["message"])
     elif report["recheck_pending"]:
-        lines.append("The environment has changed since then. Pass --check for a current result.")
+        lines.append("The environment may have changed since then, and a new check is queued.")
     for check in report["checks"]:
         leading_columns = f"  {_format_state(check):<9}  {check['name']:<11}  "
         lines.append(f"{leading_columns}{check['message']}")
