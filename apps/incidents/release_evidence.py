@@ -72,7 +72,7 @@ def _match_overruled_duplicate() -> Q:
     return Q(Exists(corrections)) | Q(Exists(later_merges))
 
 
-def list_impacts() -> list[QuerySet[Incident] | QuerySet[AffectedEnvironment]]:
+def list_impacts() -> list[QuerySet[Any]]:
     """Return when incidents affected environments, as two querysets annotated with `impact_start` and `impact_end`.
 
     The first covers each incident's primary environment, the second its additional ones. Drills, false alarms and

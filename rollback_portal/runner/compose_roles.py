@@ -73,7 +73,8 @@ class Service:
     def ports(self) -> set[int]:
         """The container ports, including those that the image exposes."""
         targets = {port.get("target") for port in self._list_entries("ports")}
-        return {port for port in targets if isinstance(port, int)}.union(*(each.ports for each in self.containers))
+        exposed = {port for container in self.containers for port in container.ports}
+        return exposed | {port for port in targets if isinstance(port, int)}
 
     @property
     def has_data_port(self) -> bool:

@@ -333,8 +333,14 @@ def withdraw_rollback_marks(environment: Environment, rollback: Run) -> None:
     environment.deployments.filter(pk__in=marked_ids).update(rolled_back_by="", rolled_back_for_incident=False)
     environment.pins.filter(rollback_id=rollback.pk, lifted_at=None).update(exempt_deployment_ids=marked_ids)
     for deployment in marked:
-        details = {"rollback": rollback.reference, **get_deployment_names(deployment)}
-        record_event(events.ROLLBACK_MARK_WITHDRAWN, deployment, details, by=SYSTEM, incident=rollback.incident_id)
+        record_event(
+            events.ROLLBACK_MARK_WITHDRAWN,
+            deployment,
+            by=SYSTEM,
+            incident=rollback.incident_id,
+            rollback=rollback.reference,
+            **get_deployment_names(deployment),
+        )
 
 
 def _list_local_rollback_marks(deployment: Deployment) -> list[Verdict]:

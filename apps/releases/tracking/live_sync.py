@@ -457,7 +457,7 @@ def _serialize_dependency(
 ) -> dict[str, str]:
     """Return a data store's status, with when its latest outage began ("failed_at") and ended ("recovered_at")."""
     name, problem = sanitise_text(dependency.name), sanitise_text(dependency.problem)
-    stored = next((store for store in stored_report.get("dependencies", ()) if store["name"] == name), {})
+    stored = {store["name"]: store for store in stored_report.get("dependencies", ())}.get(name, {})
     was_failing = "failed_at" in stored and "recovered_at" not in stored
     if problem:
         return {"name": name, "problem": problem, "failed_at": stored["failed_at"] if was_failing else at.isoformat()}

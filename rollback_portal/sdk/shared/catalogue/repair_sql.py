@@ -36,8 +36,8 @@ class ColumnRepair:
             return ()
         column = _quote(self.column)
         return (
-            f"SELECT * FROM {self._table_name} WHERE {column} IS NULL;",
-            f"UPDATE {self._table_name} SET {column} = <value> WHERE {column} IS NULL;",
+            f"SELECT * FROM {self._table_name} WHERE {column} IS NULL;",  # nosec B608 # quoted
+            f"UPDATE {self._table_name} SET {column} = <value> WHERE {column} IS NULL;",  # nosec B608 # quoted
         )
 
     @property
