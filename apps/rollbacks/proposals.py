@@ -44,6 +44,7 @@ from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
+from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
@@ -112,7 +113,9 @@ def prepare(
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
         recent_changes = list_recent_changes(scope.focus_on(incident, environment))
         suggestion = recent_changes.as_finding(proposal_input.target, proposal_input.previous)
-        draft = replace(draft, findings=[suggestion, *draft.findings])
+        # An unavailable runner comes first, because it stops any plan.
+        findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
+        draft = replace(draft, findings=findings)
     return PreparedProposal(proposal_input, draft)
 
 

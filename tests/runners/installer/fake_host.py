@@ -29,7 +29,7 @@ class FakeHost(Host):
         self.proposed_roles = {}
         self.properties = "ActiveState=active\nStatusErrno=0\nStatusText=Connected."
 
-    def add_container(self, directory, *, service="web", image="shop:1", port="", files=("compose.yaml",)):
+    def add_container(self, directory, *, service="web", image="shop:1", port="", exposes=80, files=("compose.yaml",)):
         directory.mkdir(parents=True, exist_ok=True)
         for name in files:
             (directory / name).touch()
@@ -42,8 +42,12 @@ class FakeHost(Host):
         container = {
             "Created": "2026-01-01T00:00:00Z",
             "State": {"Running": True},
-            "Config": {"Image": image, "Labels": {f"com.docker.compose.{key}": labels[key] for key in labels}},
-            "HostConfig": {"PortBindings": {"80/tcp": [{"HostIp": "", "HostPort": str(port)}]}},
+            "Config": {
+                "Image": image,
+                "ExposedPorts": {f"{exposes}/tcp": {}},
+                "Labels": {f"com.docker.compose.{key}": labels[key] for key in labels},
+            },
+            "HostConfig": {"PortBindings": {f"{exposes}/tcp": [{"HostIp": "", "HostPort": str(port)}]}},
         }
         self.containers.append(container)
 

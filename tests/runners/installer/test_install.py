@@ -147,7 +147,7 @@ def site(tmp_path):
 
 def test_url_is_detected_only_from_a_single_application_port(host, portal, project, site, capsys):
     host.add_container(project, service="proxy", port=site.server_port)
-    host.add_container(project, service="db", image="postgres:16", port=portal.server_port)
+    host.add_container(project, service="db", image="postgres:16", port=portal.server_port, exposes=5432)
     run("install", portal.option, "--compose", project, "--dry-run")
     assert f'url = "{site.url}"' in capsys.readouterr().out
 
