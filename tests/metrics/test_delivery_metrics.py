@@ -112,7 +112,7 @@ def test_false_positives_are_not_failures(regions, history):
 
 def test_discoveries_redeployments_and_staging_are_not_deployments(environment, history):
     discovered = deploy(environment, 2, may(5))
-    Deployment.objects.filter(pk=discovered.pk).update(discovered=True, already_live_at=may(6))
+    Deployment.objects.filter(pk=discovered.pk).update(discovered=True, confirmed=True, already_live_at=may(6))
     deploy(environment, 2, may(7))
     deploy(EnvironmentFactory(service=environment.service, name="staging", kind="staging"), 3, may(8))
     assert measure(environment) == (0, None, None)
