@@ -113,7 +113,7 @@ class ComposeTarget:
                 pending = _find_pending_release(history, state, current_reference, local_images)
             hold_report = None
             warnings = history.configurations.list_access_warnings()
-            if current and pending and _has_bypassed_hold(current, pending, hold):
+            if current and pending and _has_bypassed_hold(history, current, pending, hold):
                 warnings.append(
                     f"{current.version} was deployed without {hold.path}, whose hold still pins {pending.version}. "
                     f"To remove the hold, run “{hold.lift_command}” on the server."
@@ -287,10 +287,12 @@ def _find_pending_release(
     return None
 
 
-def _has_bypassed_hold(current: Release, held: Release, hold: Hold) -> bool:
-    """Return whether a release from after the hold replaced every held image, as when `-f` omits the hold's file."""
+def _has_bypassed_hold(history: History, current: Release, held: Release, hold: Hold) -> bool:
+    """Return whether images from after the hold replaced every held image, as when `-f` omits the hold's file."""
     has_held_image = any(current.image_ids.get(service) == held.image_ids.get(service) for service in hold.services)
-    return bool(hold.services) and not has_held_image and current.created_at > hold.written_at
+    # Omitting the file can also change variables, which makes a new release of the images that were rolled back.
+    first_seen_at = min(release.created_at for release in (current, *history.list_matches(current.image_ids)))
+    return bool(hold.services) and not has_held_image and first_seen_at > hold.written_at
 
 
 def _report_hold(
