@@ -27,14 +27,12 @@ def service(image=SHOP, *, status="running", code=0, minutes=1, exposes=(), has_
     definition = {"restart": "always", "image": image, **definition}
     if "depends_on" in definition and not isinstance(definition["depends_on"], dict):
         definition["depends_on"] = {name: {"condition": "service_started"} for name in definition["depends_on"]}
-    now = datetime.now(UTC)
-    state = {"Status": status, "ExitCode": code, "FinishedAt": now.isoformat()}
     details = {
         "Image": f"sha256:{image}",
-        "Created": now.isoformat(),
+        "minutes": minutes,  # `Server` derives the times, because this runs as early as test collection
         "RestartCount": 0,
         "HostConfig": {"RestartPolicy": {"Name": definition["restart"]}},
-        "State": {**state, "StartedAt": (now - timedelta(minutes=minutes)).isoformat()},
+        "State": {"Status": status, "ExitCode": code},
         "Config": {
             "Image": image or "built",
             "ExposedPorts": {f"{port}/tcp": {} for port in exposes},
@@ -83,6 +81,9 @@ class Server:
     def run(self, argv, directory, environment, *, capture=False):
         containers = {name: details for name, (_, details) in self.services.items() if details}
         for name, details in containers.items():
+            now = datetime.now(UTC)
+            details["Created"] = details["State"]["FinishedAt"] = now.isoformat()
+            details["State"]["StartedAt"] = (now - timedelta(minutes=details["minutes"])).isoformat()
             details["Config"]["Labels"] = {"com.docker.compose.service": name}
         definitions = {
             name: definition
