@@ -134,7 +134,7 @@ def get_scopes_with_permission(person: Person, permission: str) -> ScopeIds:
 
 def list_roles_with_permission(organisation_id: UUID, permission: str, target: object = None) -> list[RolePermissions]:
     """Return the roles with `permission` organisation-wide or in the scope of `target`, by name. One query."""
-    return [role for role in _load_roles(organisation_id) if _role_has_permission(role, permission, get_scope(target))]
+    return [role for role in load_roles(organisation_id) if role_has_permission(role, permission, get_scope(target))]
 
 
 def clear_permission_cache(person: Person) -> None:
@@ -179,7 +179,7 @@ def _build_denial_reason(person: Principal, permission: str, action_label: str, 
         return f"You do not have permission to {action_label}. Ask an administrator."
 
     cached_roles = person.__dict__.get("_roles")
-    organisation_roles = cached_roles or _load_roles(person.organisation_id)
+    organisation_roles = cached_roles or load_roles(person.organisation_id)
     if isinstance(person, Person):  # cache on the instance, so that further denials in the request need no query
         person.__dict__["_roles"] = organisation_roles
     return f"You do not have permission to {action_label}. {_suggest_contact(organisation_roles, permission, scope)}"
@@ -190,20 +190,21 @@ def _suggest_contact(roles: list[RolePermissions], permission: str, scope: Scope
 
     The role with the fewest permissions is preferred, so that a specialist is suggested before an administrator.
     """
-    eligible_roles = [role for role in roles if role.first_holder and _role_has_permission(role, permission, scope)]
+    eligible_roles = [role for role in roles if role.first_holder and role_has_permission(role, permission, scope)]
     if not eligible_roles:
         return "No one has this permission yet. An administrator can grant it."
     role = min(eligible_roles, key=lambda candidate: (len(candidate.permissions), candidate.first_holder))
     return f"Ask {role.first_holder} ({role.name})."
 
 
-def _load_roles(organisation_id: UUID) -> list[RolePermissions]:
+def load_roles(organisation_id: UUID) -> list[RolePermissions]:
+    """Return the organisation's roles with their permissions, by name. One query."""
     with connection.cursor() as cursor:
         cursor.execute(ROLE_PERMISSIONS_SQL, [organisation_id])
         return list(map(RolePermissions._make, cursor.fetchall()))
 
 
-def _role_has_permission(role: RolePermissions, permission: str, scope: Scope) -> bool:
+def role_has_permission(role: RolePermissions, permission: str, scope: Scope) -> bool:
     if permission in role.permissions:
         return True
     if permission not in SCOPED_PERMISSIONS:

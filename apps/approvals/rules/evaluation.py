@@ -6,37 +6,33 @@ Every approval request goes through `evaluate_policy`. `Situation` defines what 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
-from functools import cache, partial
-from types import SimpleNamespace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
 from typing import Any, NotRequired
 from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts.models import Organisation, Role
-from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import APPROVE
+from apps.accounts.permissions import RolePermissions, list_roles_with_permission, load_roles
 from apps.approvals.models import Rule
-from apps.approvals.rules.explanation import explain_decision
+from apps.approvals.rules.combination import Outcome, combine
+from apps.approvals.rules.explanation import explain_combination, explain_decision
 from apps.approvals.rules.matching import (
     EnvironmentLike,
     EnvironmentScope,
     Situation,
     get_environment_scopes,
-    rule_matches,
-    to_candidate,
 )
-from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule
+from apps.approvals.rules.minimums import DEFAULT_DUE_MINUTES, select_with_minimums
+from apps.approvals.rules.precedence import RuleCandidate, RuleSelection
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
-from apps.approvals.rules.vocabulary import is_additive
+from apps.approvals.rules.vocabulary import INCIDENT_IMPACTS
 
 DEFAULT_EXPIRES_MINUTES = 60
-DEFAULT_DUE_MINUTES = 5
 AUTOMATIC_ROLLBACK_POLICY_NAME = "Automatic rollbacks require approval"
-SECOND_PERSON_POLICY_NAME = "Production changes require a second user"
 # The `SubjectPolicy` attributes that are stored under a different key.
 STORED_POLICY_KEYS = {
     "required_approvers": "demand",
@@ -233,111 +229,59 @@ def evaluate_situations(
     kinds = {situation.kind for situation, _ in cases}
     matches_kind = Q(kinds=[]) | Q(kinds__overlap=list(kinds))  # a rule without kinds applies to all
     rules = list(Rule.objects.filter(matches_kind, organisation_id=organisation_id, active=True))
-    roles = sorted(Role.objects.filter(organisation_id=organisation_id), key=lambda role: role.slug)
+    roles = load_roles(organisation_id)
 
     # A rule marked "alone" exempts a team of one from approval. It lapses once a second person can propose or approve.
     single_operator_rules = [rule for rule in rules if rule.required_approvers.get("alone")]
     if single_operator_rules and not is_team_of_one(organisation_id):
         rules = [rule for rule in rules if rule not in single_operator_rules]
 
+    return [_decide(rules, roles, situation, subject_policy) for situation, subject_policy in cases]
+
+
+def _decide(
+    rules: Sequence[Rule], roles: Sequence[RolePermissions], situation: Situation, subject_policy: SubjectPolicy | None
+) -> PolicyDecision:
+    """Return the decision that satisfies every variant of the situation. No I/O."""
     names_by_role = {role.slug: role.name for role in roles}
-    get_approver_roles = cache(partial(_list_approver_roles, organisation_id))
-    decisions = []
-    for situation, subject_policy in cases:
-        selection = _select_with_minimums(rules, roles, situation, subject_policy, get_approver_roles)
-        decisions.append(build_policy_decision(situation, subject_policy, selection, names_by_role))
-    return decisions
+    subject_rule = subject_policy.to_candidate() if subject_policy else None
+    selection = select_with_minimums(rules, roles, situation, subject_rule)
+    decision = build_policy_decision(situation, subject_policy, selection, names_by_role)
+    outcomes = [Outcome(situation, selection)] if selection else []
+    for other in situation.assessments:
+        variant = replace(
+            situation, severity=other.severity, impacts=situation.impacts - INCIDENT_IMPACTS | other.impacts
+        )
+        rule = subject_rule
+        if rule and other.playbook_approvers is not None:
+            rule = replace(rule, required_approvers=other.playbook_approvers)
+        if other_selection := select_with_minimums(rules, roles, variant, rule):
+            outcomes.append(Outcome(variant, other_selection, other.label))
+    return _add_outcomes(decision, outcomes, names_by_role)
 
 
-def _has_primary_approvers(selection: RuleSelection | None) -> bool:
-    """Return True if the winning rule requires approval in its own right, not only as an addition to other rules."""
-    return selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
-
-
-def _select_with_minimums(
-    rules: Sequence[Rule],
-    roles: Sequence[Role],
-    situation: Situation,
-    subject_policy: SubjectPolicy | None,
-    get_approver_roles: Callable[[str, str], list[str]],
-) -> RuleSelection | None:
-    """Select the rule that decides who must approve. If it is too lax for production, add a built-in one and reselect.
-
-    `subject_policy` is the policy declared by what is being approved, such as a playbook. It competes with the rules.
-    """
-    candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
-    if subject_policy:
-        candidates.append(subject_policy.to_candidate())
-    selection = select_rule(candidates)
-    if selection and selection.winner.is_single_operator:
-        return selection  # a team of one is exempt from the minimums
-
-    # Minimum 1: a restore or destructive action needs an approver with the special permission for it. Extra sign-offs,
-    # which "additive" rules require on top of the main approvers, do not count.
-    if situation.elevated_permission and not _has_primary_approvers(selection):
-        primary_roles = _exclude_additive_roles(roles, rules)
-        elevated_minimum = _build_elevated_minimum(primary_roles, situation.elevated_permission)
-        selection = select_rule([*candidates, elevated_minimum])
-
-    # Minimum 2: any production change needs a second person, unless a rule waives that.
-    required_votes = expand_slots(selection.required_approvers) if selection is not None else []
-    is_waived = any(candidate.waives_approval for candidate in candidates)
-    needs_second_person = situation.changes_production and not is_waived
-    if needs_second_person and not required_votes:
-        first_scope = situation.scopes[0]
-        approver_roles = get_approver_roles(first_scope.service, first_scope.environment)
-        minimum = _build_second_person_minimum(approver_roles)
-        selection = select_rule([*candidates, minimum])
-    return selection
-
-
-def _exclude_additive_roles(roles: Sequence[Role], rules: Sequence[Rule]) -> list[Role]:
-    """Return `roles` without those that an additive rule requires.
-
-    An additive rule does not compete with other rules: its approvers are needed on top of the winning rule's.
-    """
-    additive_slugs: set[str] = set()
-    for rule in rules:
-        if is_additive(rule.impacts):
-            additive_slugs.update(rule.required_approvers.get("all_of", []))
-    return [role for role in roles if role.slug not in additive_slugs]
-
-
-MINIMUM_POLICY_NAMES = {
-    APPROVE_RESTORES: "Production restores require approval",
-    APPROVE_DESTRUCTION: "Destructive production changes require approval",
-}
-
-
-def _build_elevated_minimum(roles: Sequence[Role], permission: str) -> RuleCandidate:
-    """Return the built-in rule for a production restore or destructive action: one approver with `permission`.
-
-    If no role has the permission, a CTO is required, so the request is blocked until the permission is granted.
-    """
-    role_slugs = [role.slug for role in roles if permission in role.permission_codes] or ["cto"]
-    return RuleCandidate(
-        MINIMUM_POLICY_NAMES[permission],
-        {"any_of": role_slugs, "needed": 1},
-        is_subject_policy=True,  # ranks like a playbook's policy: an equally strict organisation rule wins
-    )
-
-
-def _list_approver_roles(organisation_id: UUID, service: str, environment: str) -> list[str]:
-    """Return the slugs of the roles that can approve in the scope. One query."""
-    target = SimpleNamespace(service_id=UUID(service), environment_id=UUID(environment))
-    return sorted(role.slug for role in list_roles_with_permission(organisation_id, APPROVE, target))
-
-
-def _build_second_person_minimum(role_slugs: list[str]) -> RuleCandidate:
-    """Return the built-in rule for starting a production change: one approval from any of `role_slugs`.
-
-    If no role can approve, require the CTO role, so that the requirement is never empty.
-    """
-    return RuleCandidate(
-        SECOND_PERSON_POLICY_NAME,
-        {"any_of": role_slugs or ["cto"], "needed": 1},
-        is_subject_policy=True,  # ranks like a playbook's policy: an equally strict organisation rule wins
-        due_minutes=DEFAULT_DUE_MINUTES,
+def _add_outcomes(
+    decision: PolicyDecision, outcomes: Sequence[Outcome], names_by_role: Mapping[str, str]
+) -> PolicyDecision:
+    """Add the approvers of further variants to the decision for the situation as it stands."""
+    considered = {rule.rule_id or rule.name: rule for outcome in outcomes for rule in outcome.selection.considered}
+    decision = replace(decision, considered=tuple(considered.values()))
+    combination = combine(outcomes)
+    contributors = [outcome for outcome, _ in combination.contributions]
+    if not any(outcome.cause for outcome in contributors):
+        return decision
+    first, *others = [
+        build_policy_decision(outcome.situation, decision.subject_policy, outcome.selection, names_by_role)
+        for outcome in contributors
+    ]
+    elevated_permissions = [other.situation.elevated_permission for other in (decision, *others)]
+    return replace(
+        first,
+        required_approvers=_normalise_requirement(combination.requirement),
+        required_permission=next(filter(None, elevated_permissions), first.required_permission),
+        explanation=explain_combination(combination, names_by_role),
+        situation=decision.situation,
+        considered=decision.considered,
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from apps.approvals.rules.combination import Combination
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, rank_requirement
 from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers, join_names
 
@@ -26,6 +27,21 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
     for additive_rule in selection.additive_rules:  # these add approvers on top of the winner's
         clauses.append(_describe_extra_approvers(additive_rule, names_by_role))
     clauses += _compare_strictness(selection.winner, selection.less_strict)
+    return "; ".join(clauses) + "."
+
+
+def explain_combination(combination: Combination, names_by_role: Mapping[str, str]) -> str:
+    """Describe who must approve for each variant of a request.
+
+    The rules of further variants are not named, because they may belong to a service that the reader cannot see.
+    """
+    clauses: list[str] = []
+    for outcome, requirement in combination.contributions:
+        approvers = f"{format_approvers(requirement, names_by_role)} must {'also ' if clauses else ''}approve"
+        if outcome.cause:
+            clauses.append(f"{approvers} because of {outcome.cause}")
+        else:
+            clauses.append(f"{approvers}: {_describe_winner(outcome.selection.winner)}")
     return "; ".join(clauses) + "."
 
 

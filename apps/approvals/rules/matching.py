@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Protocol
 from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.approvals.models import Rule
 from apps.approvals.rules.precedence import RuleCandidate
+from apps.approvals.rules.slots import ApprovalRequirement
 from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, PROCEDURE_IMPACTS, RESTORE, is_additive
 
 PRODUCTION = ENVIRONMENT_KINDS[0]
@@ -69,10 +70,37 @@ def get_environment_scopes(
 
 
 @dataclass(frozen=True)
+class Assessment:
+    """A further severity and set of incident impacts whose approvers a request needs.
+
+    `label` completes "… must approve because of". `playbook_approvers` are the playbook's own at this severity, if
+    they differ by severity.
+    """
+
+    severity: str
+    impacts: frozenset[str]
+    label: str
+    playbook_approvers: ApprovalRequirement | None = field(default=None, hash=False)
+
+
+@dataclass(frozen=True)
+class ChangeTarget:
+    """A connection through which a run changes something, and the other production environments that this reaches.
+
+    `connection_id` is empty in a prediction, which assumes the environment's current connection for the role.
+    """
+
+    role: str
+    connection_id: str = ""
+    reached: tuple[EnvironmentScope, ...] = ()
+
+
+@dataclass(frozen=True)
 class Situation:
     """The input to rule matching: request kind, severity, procedure, scopes and impacts. Empty means none.
 
-    With `changes_production`, a second person is required unless an organisation rule waives that.
+    With `changes_production`, a second person is required unless an organisation rule waives that. `targets` and
+    `revision_hash`, the playbook's content hash, are compared with the baseline.
     """
 
     kind: str
@@ -82,6 +110,9 @@ class Situation:
     impacts: frozenset[str] = frozenset()
     required_permission: str = APPROVE  # vote permission, unless `elevated_permission` applies
     changes_production: bool = False
+    assessments: tuple[Assessment, ...] = ()
+    targets: tuple[ChangeTarget, ...] = ()
+    revision_hash: str = ""
 
     @property
     def elevated_permission(self) -> str:
@@ -106,6 +137,9 @@ class Situation:
             "impacts": sorted(self.impacts),
             "right": self.required_permission,
             "changes_production": self.changes_production,
+            "assessments": [{**asdict(other), "impacts": sorted(other.impacts)} for other in self.assessments],
+            "targets": [asdict(target) for target in self.targets],
+            "revision_hash": self.revision_hash,
         }
 
     @classmethod
@@ -113,7 +147,14 @@ class Situation:
         """Rebuild a situation from the output of `as_json`, which uses the legacy keys "places" and "right"."""
         scopes = tuple(EnvironmentScope(**scope) for scope in payload["places"])
         impacts = frozenset(payload["impacts"])
-        changes_production = payload.get("changes_production", False)  # missing in older requests
+        # Older requests lack the remaining keys.
+        assessments = tuple(
+            Assessment(**{**other, "impacts": frozenset(other["impacts"])}) for other in payload.get("assessments", ())
+        )
+        targets = tuple(
+            ChangeTarget(**{**target, "reached": tuple(EnvironmentScope(**scope) for scope in target["reached"])})
+            for target in payload.get("targets", ())
+        )
         return cls(
             kind=payload["kind"],
             severity=payload["severity"],
@@ -121,7 +162,10 @@ class Situation:
             scopes=scopes,
             impacts=impacts,
             required_permission=payload["right"],
-            changes_production=changes_production,
+            changes_production=payload.get("changes_production", False),
+            assessments=assessments,
+            targets=targets,
+            revision_hash=payload.get("revision_hash", ""),
         )
 
 

@@ -36,6 +36,7 @@ class RuleCandidate:
     is_additive: bool = False  # adds to the other required approvers
     is_subject_policy: bool = False  # the playbook's own policy
     fallback: bool = False  # applies only if nothing else matches
+    is_two_person_minimum: bool = False
     severities: tuple[str, ...] = ()
     due_minutes: int | None = None
     expires_minutes: int | None = None
@@ -90,6 +91,11 @@ class RuleSelection:
         for candidate in self.additive_rules:  # validation limits these to `all_of`
             all_of += candidate.required_approvers.get("all_of", [])
         return {**requirement, "all_of": list(dict.fromkeys(all_of))}
+
+    @property
+    def has_primary_approvers(self) -> bool:
+        """Whether the winning rule requires approval in its own right, not only as an addition to other rules."""
+        return self.winner.requires_approval and not self.winner.is_additive
 
     @property
     def considered(self) -> tuple[RuleCandidate, ...]:

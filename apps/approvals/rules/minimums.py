@@ -1,0 +1,91 @@
+"""Adds the built-in minimums for production to rule selection."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from uuid import UUID
+
+from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
+from apps.accounts.permissions import RolePermissions, role_has_permission
+from apps.accounts.scopes import Scope
+from apps.approvals.models import Rule
+from apps.approvals.rules.matching import Situation, rule_matches, to_candidate
+from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule
+from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.vocabulary import is_additive
+
+DEFAULT_DUE_MINUTES = 5
+SECOND_PERSON_POLICY_NAME = "Production changes require a second user"
+MINIMUM_POLICY_NAMES = {
+    APPROVE_RESTORES: "Production restores require approval",
+    APPROVE_DESTRUCTION: "Destructive production changes require approval",
+}
+
+
+def select_with_minimums(
+    rules: Sequence[Rule], roles: Sequence[RolePermissions], situation: Situation, subject_rule: RuleCandidate | None
+) -> RuleSelection | None:
+    """Select the rule that decides who must approve. If it is too lax for production, add a built-in one and reselect.
+
+    `subject_rule` is the policy declared by what is being approved, such as a playbook. It competes with the rules.
+    """
+    candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
+    if subject_rule:
+        candidates.append(subject_rule)
+    selection = select_rule(candidates)
+    if selection and selection.winner.is_single_operator:
+        return selection  # a team of one is exempt from the minimums
+
+    # Minimum 1: a restore or destructive action needs an approver with the special permission for it. Extra sign-offs,
+    # which "additive" rules require on top of the main approvers, do not count.
+    if situation.elevated_permission and not (selection and selection.has_primary_approvers):
+        primary_roles = _exclude_additive_roles(roles, rules)
+        selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
+
+    # Minimum 2: any production change needs a second person, unless a rule waives that.
+    required_votes = expand_slots(selection.required_approvers) if selection is not None else []
+    is_waived = any(candidate.waives_approval for candidate in candidates)
+    if situation.changes_production and not is_waived and not required_votes:
+        selection = select_rule([*candidates, _build_second_person_minimum(roles, situation)])
+    return selection
+
+
+def _exclude_additive_roles(roles: Sequence[RolePermissions], rules: Sequence[Rule]) -> list[RolePermissions]:
+    """Return `roles` without those that an additive rule requires.
+
+    An additive rule does not compete with other rules: its approvers are needed on top of the winning rule's.
+    """
+    additive_slugs: set[str] = set()
+    for rule in rules:
+        if is_additive(rule.impacts):
+            additive_slugs.update(rule.required_approvers.get("all_of", []))
+    return [role for role in roles if role.slug not in additive_slugs]
+
+
+def _build_elevated_minimum(roles: Sequence[RolePermissions], permission: str) -> RuleCandidate:
+    """Return the built-in rule for a production restore or destructive action: one approver with `permission`.
+
+    If no role has the permission, a CTO is required, so the request is blocked until the permission is granted.
+    """
+    role_slugs = sorted(role.slug for role in roles if permission in role.permissions)
+    return RuleCandidate(
+        MINIMUM_POLICY_NAMES[permission],
+        {"any_of": role_slugs or ["cto"], "needed": 1},
+        is_subject_policy=True,  # ranks like a playbook's policy: an equally strict organisation rule wins
+    )
+
+
+def _build_second_person_minimum(roles: Sequence[RolePermissions], situation: Situation) -> RuleCandidate:
+    """Return the built-in rule for starting a production change: one approval from any role that can approve there.
+
+    If no role can approve, require the CTO role, so that the requirement is never empty.
+    """
+    scope = Scope(UUID(situation.scopes[0].service), UUID(situation.scopes[0].environment))
+    role_slugs = sorted(role.slug for role in roles if role_has_permission(role, APPROVE, scope))
+    return RuleCandidate(
+        SECOND_PERSON_POLICY_NAME,
+        {"any_of": role_slugs or ["cto"], "needed": 1},
+        is_subject_policy=True,  # ranks like a playbook's policy: an equally strict organisation rule wins
+        is_two_person_minimum=True,
+        due_minutes=DEFAULT_DUE_MINUTES,
+    )
