@@ -17,13 +17,15 @@ def may_post_update(by: Actor, incident: Incident) -> PermissionResult:
 
 
 def may_write_update(by: Actor, incident: Incident, audience: str = Visibility.STAKEHOLDER) -> PermissionResult:
-    """Like `may_post_update`, but also let the incident's commander write to the team and to stakeholders.
+    """Check whether `by` may submit an update, which does not imply that they may publish it.
 
-    Approval rules still apply. Public updates are excluded, because any responder can take command.
+    Anyone who may lead the incident can write to the team. Its commander can also submit a stakeholder update. Any
+    responder can take command, so that update needs the approval of someone who passes `may_post_update`.
     """
     permission = may_post_update(by, incident)
-    is_open_to_commander = audience in (Visibility.INTERNAL, Visibility.STAKEHOLDER)
-    if permission or not is_open_to_commander:
+    if permission:
         return permission
     is_commander = isinstance(by, Person) and by.pk == incident.commander_id
-    return may_lead(by, incident) if is_commander else permission
+    if audience == Visibility.INTERNAL or (audience == Visibility.STAKEHOLDER and is_commander):
+        return may_lead(by, incident)
+    return permission

@@ -248,7 +248,42 @@ def test_pending_update_is_immutable_and_must_match_its_request(incident, ian, r
     assert approval_request.expires_at - approval_request.requested_at > timedelta(minutes=5)
 
 
-def test_on_call_commander_posts_updates_subject_to_approval(incident, rule) -> None:
+@pytest.fixture
+def commander(incident) -> Person:
+    """A commander who may not send updates."""
+    person = PersonFactory(organisation=incident.organisation, roles=["governance-liaison"])
+    take_command(incident, by=person)
+    return person
+
+
+@pytest.mark.parametrize("is_waived", [False, True])
+def test_commander_needs_approval_from_someone_who_may_send_updates(incident, ian, commander, rule, is_waived) -> None:
+    Rule.objects.filter(pk=rule.pk).update(required_approvers={}, active=is_waived)
+    approval_request = submit_update(incident, commander, "stakeholder")
+    with pytest.raises(ForbiddenError):
+        cast_vote(approval_request, PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"]))
+    assert not Update.objects.exists()
+    assert approval_request in questions.list_awaiting_vote(ian)
+    cast_vote(approval_request, ian)
+    assert Update.objects.get().author == commander
+
+
+def test_commander_is_told_when_no_one_may_send_updates(incident, commander, browser_for) -> None:
+    RoleAssignment.objects.exclude(person=commander).delete()
+    form = {"audience": "stakeholder", "text": UPDATE_TEXT}
+    response = browser_for(commander).post(f"/incidents/{incident.pk}/composer/", form)
+    assert response.status_code == 409
+    assert "no one who can is able to approve it" in response.content.decode()
+    assert not Update.objects.exists()
+    assert not ApprovalRequest.objects.exists()
+
+
+def test_commander_cannot_choose_a_chat_channel(incident, commander) -> None:
+    with pytest.raises(ForbiddenError):
+        post_update(incident, by=commander, audience="internal", text=UPDATE_TEXT, channel="#customers")
+
+
+def test_on_call_commander_posts_updates_subject_to_approval(incident, cleo, rule) -> None:
     engineer = PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"])
     with pytest.raises(ForbiddenError):
         submit_update(incident, engineer, "stakeholder")

@@ -1,11 +1,12 @@
 """Approval of external updates: the text is stored verbatim and published only once it is approved.
 
-A rule of kind `message.external` decides whether approval is required. Without such a rule, it is not.
+A rule of kind `message.external` can require approval. It is always required if the author may not send updates.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 
 from django.db import transaction
@@ -15,12 +16,15 @@ from django.urls import reverse
 
 from apps.accounts.actors import Principal
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import COMMUNICATE
+from apps.accounts.permissions import list_roles_with_permission
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
-from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.requests.satisfiability import get_unsatisfiable_reason
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
+from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.communications import events
 from apps.communications.models import PendingUpdate, Update
@@ -34,6 +38,7 @@ from apps.timeline.audit_log import System, record_event
 from apps.timeline.models import Visibility
 
 KIND = "message.external"
+SENDER_POLICY_NAME = "Updates require permission to send updates"
 DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
 
@@ -47,16 +52,49 @@ def get_required_approval(
     """
     if audience == Visibility.INTERNAL:
         return None
+    policy_decision = _evaluate_policy(incident, removed_environments)
+    return None if policy_decision.needs_no_approval else policy_decision
+
+
+def get_sender_approval(incident: Incident, *, author: Principal) -> PolicyDecision:
+    """Return who must approve an update whose author may not send updates: at least one person who may.
+
+    Raises ApplicationError if no such person could approve it.
+    """
+    roles = sorted(role.slug for role in list_roles_with_permission(incident.organisation_id, COMMUNICATE, incident))
+    minimum = SubjectPolicy(SENDER_POLICY_NAME, {"any_of": roles, "needed": 1}, floor=True)
+    # Voters need the permission even if one of the organisation's rules applies instead of the minimum.
+    policy_decision = replace(_evaluate_policy(incident, minimum=minimum), required_permission=COMMUNICATE)
+    unsaved_request = ApprovalRequest(
+        organisation_id=incident.organisation_id,
+        service_id=incident.service_id,
+        environment=incident.environment,
+        requester_id=author.pk,
+        required_permission=COMMUNICATE,
+    )
+    slot_roles = expand_slots(policy_decision.required_approvers)
+    reason = get_unsatisfiable_reason(unsaved_request, slot_roles) if slot_roles else "Ask an administrator."
+    if reason:
+        raise ApplicationError(
+            f"The update was not posted. You cannot send updates, and no one who can is able to approve it. {reason}",
+            code="no_approver",
+        )
+    return policy_decision
+
+
+def _evaluate_policy(
+    incident: Incident, removed_environments: Sequence[Environment] = (), minimum: SubjectPolicy | None = None
+) -> PolicyDecision:
     # Include the environments that the current user cannot see, whose rules still apply.
     unfiltered_incident = scope.for_viewer(incident, FULL_VISIBILITY)
-    policy_decision = evaluate_policy(
+    return evaluate_policy(
         incident.organisation_id,
         kind=KIND,
         severity=incident.approval_severity,
         environments=[*scope.get_environments(unfiltered_incident), *removed_environments],
         impacts=incident.impacts,
+        otherwise=minimum,
     )
-    return None if policy_decision.needs_no_approval else policy_decision
 
 
 def describe_required_approvers(incident: Incident) -> dict[str, str]:

@@ -91,8 +91,8 @@ class ComposerForm(UpdateForm):
         super().__init__(data, files, auto_id="composer_%s")
         self.incident = incident
         self.may_add_note = may_lead(person, incident)
-        # The incident's commander may post to the team and to stakeholders without the permission to post publicly.
-        self.may_post_update = may_write_update(person, incident)
+        self.may_post_update = may_write_update(person, incident, Visibility.INTERNAL)
+        self.may_write_to_stakeholders = may_write_update(person, incident)
         self.may_post_publicly = may_post_update(person, incident)
         if audience not in AUDIENCES:
             # Default to an internal note (the pseudo-audience NOTE), unless the person may only post status updates.

@@ -12,7 +12,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.models import Update
-from apps.communications.permissions import may_write_update
+from apps.communications.permissions import may_post_update, may_write_update
 from apps.communications.updates import approval, fact_check
 from apps.communications.updates.posting import get_next_update_at, lock_incident, publish_update
 from apps.core.exceptions import InvalidInputError
@@ -41,7 +41,7 @@ def post_update(
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
 ) -> Update | ApprovalRequest:
-    """Post a status update or, if a rule requires approval for it, return an approval request instead.
+    """Post a status update or, if a rule requires approval or `by` may not send updates, return an approval request instead.
 
     Repeating an update within `DEDUPLICATION_WINDOW` returns the existing one. An internal update does not change when
     the next update is due. Raises ForbiddenError or InvalidInputError.
@@ -56,6 +56,7 @@ def post_update(
         "phase": _validate_phase(phase or incident.state),
     }
     if fields["audience"] == Visibility.INTERNAL and channel.strip():
+        may_post_update(by, incident).raise_if_denied()  # outsiders may read the channel
         fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
     fact_check.validate_text(incident, fields["audience"], fields["text"])
     if fields["subject"]:
@@ -65,7 +66,11 @@ def post_update(
     if duplicate:
         return duplicate
     get_next_update_at(incident, next_update_minutes)  # called only to reject a bad interval before requesting approval
-    if policy_decision := approval.get_required_approval(incident, audience):
+    if audience == Visibility.INTERNAL or may_post_update(by, incident):
+        policy_decision = approval.get_required_approval(incident, audience)
+    else:
+        policy_decision = approval.get_sender_approval(incident, author=by)
+    if policy_decision:
         return approval.request_approval(
             incident, fields, by=by, next_update_minutes=next_update_minutes, policy_decision=policy_decision
         )
