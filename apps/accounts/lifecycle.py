@@ -170,7 +170,7 @@ def revoke_role(person: Person, role: Role, *, by: Actor, source: str | None = N
 
     With `source`, the role is revoked only if that SSO provider assigned it.
     """
-    person = lock_person(person, allow_erased=True)
+    person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     assignment = RoleAssignment.objects.filter(person=person, role=role)
     if source is not None and not assignment.filter(source=source).exists():
@@ -205,7 +205,7 @@ def deactivate_person(person: Person, *, by: Person | System) -> Person:
 
     For a person who has not accepted yet, revoke the invitation instead.
     """
-    person = lock_person(person, allow_erased=True)
+    person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     if person.is_invited:
         person.membership = Membership.CLOSED
@@ -237,14 +237,10 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
 
     A person who never accepted is invited again.
     """
-    person = lock_person(person, allow_erased=True)
+    person = lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     if person.active:
         raise ApplicationError(f"{person.name} is already active.", state="active")
-    if person.erased_at:
-        raise ApplicationError(
-            "Erased users cannot be reactivated. Nothing was changed. Invite them as a new user.", state="erased"
-        )
     require_address(person)
     if person.membership != Membership.ACCEPTED:
         return _reinvite(person, by)
@@ -297,18 +293,18 @@ def _activate(person: Person, by: Actor) -> Person:
     return person
 
 
-def lock_person(person: Person, *, allow_erased: bool = False) -> Person:
+def lock_person(person: Person) -> Person:
     """Lock the organisation, then the person, to serialize changes to who administers the organisation.
 
     `no_key=True` avoids a deadlock. Another transaction, such as an approval, may hold the person's lock and then check
     a foreign key to the organisation at commit. A plain FOR UPDATE would block that check.
 
-    Raises ApplicationError for an erased person, unless `allow_erased` is set.
+    Raises ApplicationError for an erased person, who can no longer be changed.
     """
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
     queryset = Person.objects.select_for_update(of=["self"], no_key=True).select_related("user", "organisation")
     person = queryset.get(pk=person.pk)
-    if person.erased_at and not allow_erased:
+    if person.erased_at:
         raise ApplicationError(f"{person.name} has been erased. Nothing was changed.", state="erased")
     return person
 

@@ -44,10 +44,10 @@ def test_api_erasure_is_irreversible(ada: Person, sam: Person) -> None:
     assert (body["erased"], body["active"], body["roles"]) == (True, False, [])
     repeat_response = client.post(f"/api/v1/people/{sam.pk}/erasure")
     assert repeat_response.status_code == 409
-    assert "has already been erased" in repeat_response.json()["detail"]
+    assert repeat_response.json()["state"] == "erased"
     reactivation_response = client.post(f"/api/v1/people/{sam.pk}/reactivation")
     assert reactivation_response.status_code == 409
-    assert "cannot be reactivated" in reactivation_response.json()["detail"]
+    assert reactivation_response.json()["state"] == "erased"
 
 
 @pytest.mark.parametrize(

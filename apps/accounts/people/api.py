@@ -136,7 +136,7 @@ def create_invitation(request: Request, id: str) -> Status[PersonResponse]:
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.get_or_404(Person.objects.select_related("user", "organisation"), request, pk=id)
     may(rest_api.require_person(request), ADMINISTER, person).raise_if_denied()
-    invitations.send_on_commit(person)
+    invitations.send_on_commit(lifecycle.lock_person(person))
     return Status(201, PersonResponse.from_model(person, request.actor))
 
 

@@ -40,8 +40,6 @@ def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
 
 def get_denial_reason(person: Person, *, by: Person | System) -> str:
     """Return why the person cannot be erased now and what to do about it, or "" if they can be."""
-    if person.erased_at:
-        return f"{person.name} has already been erased. Nothing was changed."
     if person.pk == by.pk:
         return "You cannot erase your own account. Nothing was changed. Ask another administrator."
     for get_blocking_reason in _blockers:
@@ -69,7 +67,7 @@ def erase(person: Person, *, by: Person | System) -> Person:
     Revokes their access and deletes their user, unless it is used in another organisation. Returns the person with the
     placeholder name. Raises ApplicationError if `get_denial_reason` gives a reason against it.
     """
-    person = lifecycle.lock_person(person, allow_erased=True)
+    person = lifecycle.lock_person(person)
     may(by, ADMINISTER, person).raise_if_denied()
     if denial_reason := get_denial_reason(person, by=by):
         raise ApplicationError(denial_reason)

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.contrib import messages
+from django.db import transaction
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
@@ -140,7 +141,8 @@ def erase_person(request: Request, person_id: UUID) -> HttpResponse:
 @require_POST
 def resend_invitation(request: Request, person_id: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
-    person = rest_api.get_or_404(Person.objects.select_related("user", "organisation"), request, pk=person_id)
+    with transaction.atomic():
+        person = lifecycle.lock_person(rest_api.get_or_404(Person, request, pk=person_id))
     invitations.send_and_report(request, person)
     return redirect("accounts:person", person.pk)
 

@@ -137,7 +137,7 @@ def revoke_token(request: Request) -> HttpResponse:
 @require_POST
 def retry_changes(request: Request, person_id: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
-    person = rest_api.get_or_404(Person, request, pk=person_id)
+    person = rest_api.get_or_404(Person, request, pk=person_id, erased_at=None)
     require_recent_sign_in(request, next_url=reverse("accounts:provisioning"))
     provisioning.retry_changes(person, by=request.person)
     messages.info(request, f"Retried the changes for {person.name}.")

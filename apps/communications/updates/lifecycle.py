@@ -41,7 +41,7 @@ def post_update(
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
 ) -> Update | ApprovalRequest:
-    """Post a status update or, if a rule requires approval or `by` may not send updates, return an approval request instead.
+    """Post a status update or, if a rule requires approval or `by` may not send updates, request approval instead.
 
     Repeating an update within `DEDUPLICATION_WINDOW` returns the existing one. An internal update does not change when
     the next update is due. Raises ForbiddenError or InvalidInputError.

@@ -56,7 +56,8 @@ def create_severity(request: Request, id: str, body: IncidentSeverityChange) -> 
     """Changes the severity, even after the incident is resolved. The metrics reflect the change."""
     incident = _get_incident_for_write(request, id)
     assessors = [
-        rest_api.resolve_reference(Person, request, "assessed_with", pk=person_id) for person_id in body.assessed_with
+        rest_api.resolve_reference(Person, request, "assessed_with", pk=person_id, erased_at=None)
+        for person_id in body.assessed_with
     ]
     incident = lifecycle.change_severity(
         incident, by=request.actor, severity=body.severity, reason=body.reason, judged_with=assessors

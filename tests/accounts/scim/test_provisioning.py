@@ -144,7 +144,9 @@ def test_erasure_removes_attributes_and_former_addresses(idp, ada, rae):
     vote(rae)
     idp.patch_user(kim, replace_email("zelda3@harbour.example"))
     erasure.erase(kim, by=ada)
-    idp.send("get", f"Users/{kim.pk}", status=404)
+    for method in ("get", "put", "delete"):
+        idp.send(method, f"Users/{kim.pk}", status=404)
+    idp.send("patch", f"Users/{kim.pk}", {"Operations": [replace("active", True)]}, status=404)
     idp.patch_group(group_id, replace("members", to_members(kim)))
     assert not ScimUser.objects.exists()
     assert not get_open_requests()
