@@ -101,6 +101,8 @@ def _create_request(
     policy_kwargs = policy_decision.as_request_kwargs()
     policy_kwargs["required_permission"] = permission  # also if one of the organisation's rules applies instead
 
+    # A title that is too long to store is repeated in full in the details.
+    detail = f"{change.title}. {change.detail}" if len(change.title) > MAX_TEXT_LENGTH else change.detail
     approval_request = lifecycle.request_approval(
         organisation=by.organisation,
         kind=REQUEST_KIND,
@@ -108,13 +110,13 @@ def _create_request(
         subject=change.subject,
         requester=by,
         content=content,
-        rule_reason=change.detail[:MAX_TEXT_LENGTH],
+        rule_reason=detail[:MAX_TEXT_LENGTH],
         causes=change.involved_people,  # people with a conflict of interest, who cannot approve it alone
         service=grant.service if grant else None,
         environment=grant.environment if grant else None,
         **policy_kwargs,
     )
-    overflow = {FULL_DETAIL_KEY: change.detail} if len(change.detail) > MAX_TEXT_LENGTH else {}
+    overflow = {FULL_DETAIL_KEY: detail} if len(detail) > MAX_TEXT_LENGTH else {}
     store_change(approval_request, change.action, {**change.arguments, **overflow})
     return approval_request
 

@@ -153,8 +153,8 @@ def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
     revision = find_reviewed_revision(approval_request)
     weakening = describe_weakening(revision, revision.playbook) if revision else ""
     facts = []
-    if approval_request.rule_reason:
-        facts.append(lifecycle.Fact("Reason", approval_request.rule_reason))
+    if reason := revision.comment if revision else approval_request.rule_reason:  # `rule_reason` may be truncated
+        facts.append(lifecycle.Fact("Reason", reason))
     if weakening:
         warning = f"This revision weakens the approval requirements: {weakening}."
         facts.append(lifecycle.Fact("Approval requirements", warning))

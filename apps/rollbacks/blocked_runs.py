@@ -11,6 +11,7 @@ from django.db.models import Q
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import Fact
+from apps.deployments.events import FREEZE_LIFT_REQUESTED
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Environment, Freeze
 from apps.deployments.permissions import is_installation_operator
@@ -18,6 +19,7 @@ from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, PROGRESSING_STATES, RollbackState
+from apps.timeline.audit_log import get_events_about
 
 FREEZE_MESSAGES = {
     "awaiting_approval": "Can be approved, but will not start until the freeze is lifted.",
@@ -145,9 +147,13 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return what approvers see about a request to lift a freeze: why it was set, why to lift it, and the effects."""
     freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
+    # Only the audit log has the whole reason, because `rule_reason` is truncated.
+    lift_events = get_events_about(freeze).filter(kind=FREEZE_LIFT_REQUESTED.name).order_by("-id")
+    reasons = (event.details["reason"] for event in lift_events)
+    reason = next((text for text in reasons if text.startswith(approval_request.rule_reason)), "")
     lift_facts = [
         Fact("Reason for the freeze", f"{author_name}: {freeze.reason}"),
-        Fact("Reason for lifting", approval_request.rule_reason),
+        Fact("Reason for lifting", reason or approval_request.rule_reason),
     ]
     if freeze.starts_at:
         lift_facts.append(Fact("Schedule", f"Frozen {freeze.schedule}"))

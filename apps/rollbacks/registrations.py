@@ -21,13 +21,14 @@ from apps.rollbacks import (
 )
 from apps.rollbacks.engine import release_cause, step_approvals
 from apps.rollbacks.interventions import results
-from apps.rollbacks.planning import approval_rules
+from apps.rollbacks.planning import approval_rules, remarks
 
 register_decision_handlers(
     lifecycle.START_APPROVAL_KIND,
     granted=commands.on_start_granted,
     rejected=commands.on_start_rejected,
     expired=lifecycle.expire,
+    facts=remarks.list_facts,
     consumes_votes=False,  # a database trigger counts the votes and marks them as used
     allows_break_glass=True,
 )

@@ -88,6 +88,7 @@ class ApprovalRequest(Approvable, Approvals):
     title: str
     requested_at: str
     facts: NotRequired[list[Fact]]
+    facts_complete: NotRequired[bool]
 
 
 class CodeChange(TypedDict):

@@ -243,6 +243,9 @@ def _load_review(portal: PortalClient, reference: str | None) -> Review:
         approval_request = _choose_request(portal)
         reference = _find_rollback_id(portal, approval_request)
         if reference is None:  # no rollback matches, so vote on the request itself
+            if not approval_request.get("facts_complete", True):  # older portals do not report it
+                url = approval_request["html_url"]
+                raise UsageError(f"This request can be read in full only in the portal. Decide on it there: {url}")
             facts = [f"  {fact['label']}: {fact['text']}" for fact in approval_request.get("facts", ())]
             path = f"/approvals/{approval_request['id']}/votes"
             return Review(approval_request, approval_request["title"], facts, path)

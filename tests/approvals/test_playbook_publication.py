@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import Any
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -16,6 +18,8 @@ from apps.approvals.requests import lifecycle as questions
 from apps.playbooks import lifecycle, review
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.client.api_client import UsageError
+from rollback_portal.client.rollbacks import approve
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import ServiceFactory
@@ -180,3 +184,17 @@ def test_sole_approver_can_weaken_a_playbook(hanna: Any, team: Any) -> None:
     weaker_draft = lifecycle.create_draft(team, by=hanna, content=weaker)
     lifecycle.publish(weaker_draft, by=hanna, comment="Team of one")
     assert get_state(weaker_draft) == "published"
+
+
+def test_no_vote_is_offered_without_the_diff(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
+    lifecycle.publish(draft, by=hanna, comment="First")
+    client = make_api_client(ines)
+    pending_requests = client.get("/api/v1/approvals").json()["items"]
+    with pytest.raises(UsageError, match="only in the portal"):
+        approve(Mock(paginate=lambda path: pending_requests), Namespace(rollback=None))
+
+    request_id = pending_requests[0]["id"]
+    with patch("apps.playbooks.permissions.may_read", return_value=False):
+        assert "data-approve" not in sign_in(ines).get(f"/approvals/{request_id}/").text
+        vote_url = f"/api/v1/approvals/{request_id}/votes"
+        assert client.post(vote_url, {"decision": "approve"}, content_type="application/json").status_code == 403

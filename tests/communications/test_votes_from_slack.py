@@ -12,13 +12,16 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle as questions
-from apps.communications.chat import accounts
+from apps.approvals.requests.handlers import DecisionHandlers, Fact
+from apps.communications.chat import accounts, buttons
+from apps.communications.chat.live_messages import build_request_card
 from apps.communications.models import ChatAccount, Notification
 from apps.core.exceptions import ApplicationError
+from apps.providers.adapters.slack.conversation_blocks import build_payload
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.sdk.capabilities.chat import ChatInteraction
+from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import (
     MIA,
@@ -106,7 +109,7 @@ def test_user_links_slack_account_then_votes_by_button(slack, staging, request_a
     )
 
 
-def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approval, mia, linked_account, ian):
+def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approval, mia, linked_account, ian, chat):
     approval_request = request_approval(staging)
     deliver()
     vote_message = slack.find_message("Pending approval")
@@ -119,7 +122,7 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
         return slack.get_latest_ephemeral()
 
     # A stale content hash, a malformed ID and an unknown ID.
-    assert "The plan changed" in press_approve(value=f"{approval_request.pk}:{'0' * 64}")
+    assert "does not show the current request" in press_approve(value=f"{approval_request.pk}:{'0' * 64}")
     assert "no longer exists" in press_approve(value="1:2")
     assert "no longer exists" in press_approve(value=f"{ian.pk}:{approval_request.content_hash}")
     # Missing two-factor authentication.
@@ -134,7 +137,8 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
     questions.void(approval_request, by=ian, reason="enough")
     assert "closed (withdrawn)" in press_approve()
     own_request = request_approval(staging, by=mia)
-    assert "You cannot approve your own request" in press_approve(value=f"{own_request.pk}:{own_request.content_hash}")
+    own_button = build_request_card(own_request, chat).message.buttons[0]
+    assert "You cannot approve your own request" in press_approve(value=own_button.value)
     assert not Vote.objects.exists()
 
 
@@ -154,6 +158,47 @@ def test_high_risk_requests_cannot_be_approved_from_slack(
     deliver()
     assert "in the portal. Your decision was not recorded" in slack.get_latest_ephemeral()
     assert not Vote.objects.exists()
+
+
+@pytest.mark.parametrize(
+    ("text", "section", "title", "offers_vote"),
+    [
+        ("We are looking into it. " * 20, None, "Post", True),
+        ("We are looking into it. " * 100, None, "Post", False),
+        ("&" * 500, None, "Post", False),
+        ("Short.", lambda request, viewer: {"template": "diff.html"}, "Post", False),
+        ("Short.", None, "x" * 300, False),
+    ],
+    ids=["fits", "long", "long once escaped", "section", "cut title"],
+)
+def test_card_offers_a_vote_only_on_what_it_shows_in_full(
+    text, section, title, offers_vote, slack, staging, request_approval, linked_account, monkeypatch
+):
+    facts = [Fact("Message", f"{text} Everyone gets a refund.")]
+    handlers = DecisionHandlers(lambda request, by: None, facts=lambda request: facts, section=section)
+    monkeypatch.setattr("apps.approvals.requests.handlers.DECISION_HANDLERS", {"test": handlers})
+    approval_request = request_approval(staging, title=title)
+    deliver()
+    card = slack.find_message("Pending approval")
+    assert ("approve" in list_button_actions(card)) == offers_vote
+    assert ("gets a refund" in json.dumps(card["blocks"])) == offers_vote
+
+    # A card from an earlier version showed only the title, and may still have its button.
+    payload = slack.press(card, "read", MIA)
+    payload["actions"][0].update(action_id="approve", value=f"{approval_request.pk}:{approval_request.content_hash}")
+    slack.send(payload)
+    deliver()
+    assert "in the portal. Your decision was not recorded" in slack.get_latest_ephemeral()
+    assert not Vote.objects.exists()
+
+
+def test_slack_shows_the_largest_card_with_a_vote_in_full():
+    text, fact = "t" * buttons.MAX_CARD_TEXT_LENGTH, "&" * buttons.MAX_CARD_FACT_LENGTH
+    mentions = tuple(f"S{number:040}" for number in range(MAX_MENTIONS))
+    message = Message(text, facts=(fact,) * buttons.MAX_CARD_FACTS, mentions=mentions)
+    blocks = json.dumps(build_payload("C1", message, "marker")["blocks"])
+    assert text in blocks
+    assert blocks.count("&amp;") == len(fact) * len(message.facts)
 
 
 def test_forged_stale_and_foreign_presses_are_ignored(

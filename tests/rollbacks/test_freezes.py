@@ -76,14 +76,15 @@ def test_freezes_page_shows_author_and_blocked_runs(
     ):
         assert expected_text in page
     # A request to lift the freeze tells the approver which runs will resume.
-    approval_request = lifting.request_lift(Freeze.objects.get(), by=scenario.rae, reason="Legal agrees")
+    reason = "Legal agrees. " * 30 + "But only for today."  # longer than `rule_reason`
+    approval_request = lifting.request_lift(Freeze.objects.get(), by=scenario.rae, reason=reason)
     facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
     assert facts["Effect of lifting"].startswith(f"Resumes immediately: {frozen_rollback.reference}")
     approval_requests = make_api_client(second_operator).get("/api/v1/approvals").json()["items"]
-    assert {"label": "Reason for lifting", "text": "Legal agrees"} in approval_requests[0]["facts"]
-    assert f"When the freeze is lifted, {frozen_rollback.reference}" in compact_html(
-        sign_in(second_operator).get("/freezes/")
-    )
+    assert {"label": "Reason for lifting", "text": reason} in approval_requests[0]["facts"]
+    page = compact_html(sign_in(second_operator).get("/freezes/"))
+    assert f"Resumes immediately: {frozen_rollback.reference}" in page
+    assert reason in page
 
 
 def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_rollback: Rollback) -> None:

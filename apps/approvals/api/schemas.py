@@ -12,7 +12,7 @@ from pydantic import Field
 
 from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement, Vote
-from apps.approvals.requests.handlers import get_facts
+from apps.approvals.requests.handlers import get_facts, has_section
 from apps.approvals.voters.involvement import list_involved_people
 
 VoteDecision = Literal["approve", "reject"]
@@ -166,6 +166,7 @@ class ApprovalRequestResponse(ApprovalStatus):
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
     requested_at: Annotated[datetime, Formerly("asked_at")]
     facts: list[ApprovalFact]
+    facts_complete: bool = Field(description="False if `html_url` has more to review than `facts`, such as a diff.")
     html_url: str
 
     @classmethod
@@ -183,5 +184,6 @@ class ApprovalRequestResponse(ApprovalStatus):
             confirm=approval_request.confirm,  # the text that an approver must type, if any
             requested_at=approval_request.requested_at,
             facts=[ApprovalFact.model_validate(fact) for fact in get_facts(approval_request)],
+            facts_complete=not has_section(approval_request),
             html_url=settings.BASE_URL + approval_request.url,
         )

@@ -10,6 +10,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.discovery import Registry
+from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.timeline.audit_log import System
 
 # (request, viewer) → a template context that names its template in "template", or None
@@ -68,6 +69,19 @@ def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     """Return the facts that the requesting app provides for approvers."""
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     return handlers.facts(approval_request) if handlers and handlers.facts else []
+
+
+def has_section(approval_request: ApprovalRequest) -> bool:
+    """Return whether the request has content besides its facts, such as a diff, which only its page shows."""
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
+    return bool(handlers and handlers.section)
+
+
+def may_review(person: Person, approval_request: ApprovalRequest) -> PermissionResult:
+    """Check that the person can see all of the request's content, without which they may not vote."""
+    if has_section(approval_request) and build_section(approval_request, person) is None:
+        return deny("You cannot decide on this request because you cannot view all of its content.")
+    return ALLOWED
 
 
 def build_section(approval_request: ApprovalRequest, viewer: Person) -> Mapping[str, object] | None:

@@ -13,7 +13,7 @@ from apps.approvals import events, permissions
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests.audit import record_request_event
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close, may_review
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.vote_consumption import consume_votes
@@ -90,6 +90,7 @@ def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) 
             raise ForbiddenError(permission.reason)
         code = "expired" if now >= approval_request.expires_at else "decided"
         raise ApplicationError(permission.reason, code=code, state=approval_request.state)
+    may_review(by, approval_request).raise_if_denied()
     if not ballot.role:  # the voter did not choose which of their roles to vote as
         return default_assignment
 

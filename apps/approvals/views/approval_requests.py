@@ -25,7 +25,7 @@ from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledg
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.approvals.requests.confirmation import confirm_request
-from apps.approvals.requests.handlers import build_section
+from apps.approvals.requests.handlers import build_section, may_review
 from apps.approvals.requests.queries import keep_one_per_decision, list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.approvals.views.forms import VoteForm, read_submitted_vote
@@ -89,6 +89,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
 def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, object]:
     """Return the context of `approvals/_decision_card.html`, restoring input saved before a reauthentication."""
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
+    permission = permission and may_review(request.person, approval_request)
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
     own_vote = next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None)
     # A control change weakens a safeguard, such as a role or a rule, and so needs a second person's approval.

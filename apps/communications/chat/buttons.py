@@ -1,37 +1,33 @@
-"""Buttons in chat. Votes, where allowed in chat, get the same checks as on the web."""
+"""Buttons in chat, and the rules for when a card offers a vote."""
 
 from __future__ import annotations
 
+import html
 from collections.abc import Sequence
+from dataclasses import replace
 from uuid import UUID
 
 from django.conf import settings
 
-from apps.accounts import mfa_policy
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle
+from apps.approvals.requests.handlers import get_facts, has_section
+from apps.approvals.requests.lifecycle import hash_content
 from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.matching import is_production
 from apps.approvals.states import ApprovalState
-from apps.communications.chat import accounts
-from apps.communications.chat.group_progress import list_decided_together
-from apps.communications.outbox.outbox import enqueue
-from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
+from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.production.account_usage import reaches_production
-from apps.providers.models import Connection
-from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
+from apps.rollbacks.planning.remarks import list_remarks
+from rollback_portal.sdk.capabilities.chat import Button, Message
 
 APPROVE = "approve"
 REJECT = "reject"
 READ = "read"
 ACKNOWLEDGE_PAGE = "acknowledge_page"
 MAX_REASON_LENGTH = 120
-VOTE_CONFIRMATIONS = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
-NOT_LINKED_MESSAGE = (
-    "Your decision was not recorded because this chat account is not linked to the portal. Link your account: {url}"
-)
-REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision was not recorded."
+# What a Slack card is sure to show in full. The text is measured after escaping, and leaves room for mentions.
+MAX_CARD_TEXT_LENGTH, MAX_CARD_FACTS, MAX_CARD_FACT_LENGTH = 1900, 10, 333
+MAX_STORED_TITLE_LENGTH = 300  # a request's title is cut at this length
 
 
 def may_vote_in_chat(requests: Sequence[ApprovalRequest]) -> PermissionResult:
@@ -44,6 +40,8 @@ def may_vote_in_chat(requests: Sequence[ApprovalRequest]) -> PermissionResult:
         return deny("Data loss must be accepted in the portal.")
     if any(request.risks for request in requests):
         return deny("Risks must be accepted in the portal.")
+    if any(has_section(request) or len(request.title) >= MAX_STORED_TITLE_LENGTH for request in requests):
+        return deny("This request can be read in full only in the portal.")
     only_some_need_votes = any(map(needs_no_approvers, requests))  # the "all" case has returned above
     if only_some_need_votes:
         return deny("Some of these plans must be confirmed in the portal.")
@@ -63,24 +61,37 @@ def affects_production(approval_request: ApprovalRequest) -> bool:
     return reaches_production(approval_request.environment)
 
 
-def build_approval_buttons(requests: Sequence[ApprovalRequest], *, shows_all: bool = True) -> tuple[Button, ...]:
-    """Return a link to the requests, plus Approve and Reject buttons if they can be decided in chat.
+def add_approval_buttons(card: Message, requests: Sequence[ApprovalRequest], *, shows_all: bool = True) -> Message:
+    """Add a link to the requests. If they can be decided in chat and shown in full, add their facts and vote buttons.
 
-    `shows_all` is False if the message omits some requests, which its readers must not approve unseen.
+    `shows_all` is False if the card omits some requests, which its readers must not approve unseen.
     """
     approval_request = requests[0]  # the requests are decided together, so any one stands for all
     url = get_request_url(approval_request)
     if any(request.state != ApprovalState.OPEN for request in requests):
-        return (Button("View result", READ, url=url),)
+        return replace(card, buttons=(Button("View result", READ, url=url),))
+    link_card = replace(card, buttons=(Button("Review request", READ, url=url),))
     if not shows_all or not may_vote_in_chat(requests):
-        return (Button("Review request", READ, url=url),)
-    button_value = f"{approval_request.pk}:{approval_request.decision_hash}"
-    title = approval_request.decision_title
-    return (
-        Button("Approve", APPROVE, button_value, tone="primary", confirm=f"Approve: {title}"),
+        return link_card
+
+    lines = [f"{fact.label}: {fact.text}" for request in requests for fact in get_facts(request)]
+    lines += [remark for request in requests for remark in list_remarks(request) if remark not in card.facts]
+    text = "\n".join([card.text, *dict.fromkeys(lines)])
+    is_cut = (
+        len(html.escape(text, quote=False)) > MAX_CARD_TEXT_LENGTH
+        or len(card.facts) > MAX_CARD_FACTS
+        or any(len(fact) > MAX_CARD_FACT_LENGTH for fact in card.facts)
+    )
+    if is_cut:
+        return link_card
+    # The value identifies the text beside the button, so that a button on an outdated card can be refused.
+    button_value = f"{approval_request.pk}:{hash_content(text.encode())}:{approval_request.decision_hash}"
+    buttons = (
+        Button("Approve", APPROVE, button_value, tone="primary", confirm=f"Approve: {approval_request.decision_title}"),
         Button("Reject", REJECT, button_value, tone="danger"),
         Button("View details", READ, url=url),
     )
+    return replace(card, text=text, buttons=buttons)
 
 
 def build_page_buttons(page_id: UUID | None) -> tuple[Button, ...]:
@@ -98,45 +109,3 @@ def build_reply(text: str) -> Message:
     if not url.startswith(("https://", "http://")):
         return Message(text)
     return Message(body, buttons=(Button("Open in portal", READ, url=url),))
-
-
-def handle_vote(connection: Connection, interaction: ChatInteraction, delivery: str) -> None:
-    """Cast the vote of a pressed button, and queue an ephemeral reply with the result."""
-    reply = _cast_vote(connection, interaction)
-    deduplication_key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
-    enqueue(connection, reply, reason=deduplication_key, channel=interaction.channel, recipients=[interaction.user])
-
-
-def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
-    """Cast the vote through the same function as the web view, and return the reply for the user."""
-    person = accounts.find_linked_person(connection, interaction)
-    if person is None:
-        return NOT_LINKED_MESSAGE.format(url=accounts.build_link_url(connection, interaction))
-    request_id, _, content_hash = interaction.value.partition(":")  # the hash identifies what the voter was shown
-    approval_request = _find_approval_request(connection, request_id)
-    if approval_request is None:
-        return REQUEST_MISSING_MESSAGE
-
-    covered_requests = list_decided_together(approval_request)  # one vote can decide several requests
-    # For a closed request, skip this check so that the reply comes from `cast_vote` below.
-    if approval_request.state == ApprovalState.OPEN:
-        chat_permission = may_vote_in_chat(covered_requests)
-        if not chat_permission:
-            return f"{chat_permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
-
-    try:
-        mfa_policy.may_proceed(person).raise_if_denied()
-        note = f"via {connection.name}"
-        lifecycle.cast_vote(approval_request, Ballot(interaction.action, content_hash, note=note), by=person)
-    except ApplicationError as error:
-        return f"{error.message} {get_request_url(approval_request)}"
-    return VOTE_CONFIRMATIONS[interaction.action].format(title=approval_request.decision_title)
-
-
-def _find_approval_request(connection: Connection, request_id: str) -> ApprovalRequest | None:
-    try:
-        pk = UUID(request_id)
-    except ValueError:
-        return None
-    approval_requests = ApprovalRequest.objects.select_related("environment")
-    return approval_requests.filter(pk=pk, organisation_id=connection.organisation_id).first()

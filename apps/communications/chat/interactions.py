@@ -16,7 +16,7 @@ from django.db import DatabaseError
 
 from apps.accounts.events import ACTION_DENIED
 from apps.accounts.middleware import translate_write_conflict
-from apps.communications.chat import accounts, buttons, commands, submissions
+from apps.communications.chat import accounts, buttons, commands, submissions, votes
 from apps.communications.chat.command_context import RUN_COMMAND
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.outbox import enqueue
@@ -48,9 +48,9 @@ def handle_webhook(
         return None
     if interaction.submission and isinstance(provider, SupportsDialogs):
         return _handle_submission(provider, connection, interaction, interaction.submission)
-    is_vote = interaction.action in buttons.VOTE_CONFIRMATIONS
+    is_vote = interaction.action in votes.VOTE_CONFIRMATIONS
     if is_vote:
-        buttons.handle_vote(connection, interaction, delivery)
+        votes.handle_vote(connection, interaction, delivery)
         return None
 
     action_prefix, _separator, _suffix = interaction.action.partition(":")

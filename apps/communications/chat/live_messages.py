@@ -26,8 +26,8 @@ from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts, group_progress
-from apps.communications.chat.buttons import build_approval_buttons
-from apps.communications.models import LiveMessage, LiveMessageKind, Notification, PendingUpdate, Route
+from apps.communications.chat.buttons import add_approval_buttons
+from apps.communications.models import LiveMessage, LiveMessageKind, Notification, Route
 from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.outbox.route_matching import has_eligible_route
 from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
@@ -211,9 +211,14 @@ def build_card(notification: Notification, kind: str) -> CardContent:
 
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
     approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
+    return build_request_card(approval_request, notification.required_connection)
+
+
+def build_request_card(approval_request: ApprovalRequest, connection: Connection) -> CardContent:
+    """Return the current card of an approval request, as this chat may see it."""
     if approval_request.joint_id:  # one of several requests that approve a coordinated rollback together
-        return _build_group_card(approval_request, notification.required_connection)
-    card = _build_approval_card(approval_request, notification.required_connection)
+        return _build_group_card(approval_request, connection)
+    card = _build_approval_card(approval_request, connection)
     return CardContent(card, is_final=approval_request.state != ApprovalState.OPEN)
 
 
@@ -244,7 +249,7 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
     requests = group_progress.list_decided_together(approval_request)
     withdrawn_heading = TITLE_BY_STATE[ApprovalState.VOID]
     if status is None:  # the rollback was replanned, and its new approval request has its own message
-        card = Message(title=withdrawn_heading, text=title, buttons=build_approval_buttons(requests))
+        card = add_approval_buttons(Message(title=withdrawn_heading, text=title), requests, shows_all=False)
         return CardContent(card, is_final=True)
 
     # Each member is one environment's rollback. Omit the environments that this chat may not see.
@@ -264,12 +269,10 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
 
     lines = [f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]
     unique_facts = dict.fromkeys(_iter_approval_facts(visible_requests, is_open))
-    # Voting is offered only if the chat may see every environment.
-    buttons = build_approval_buttons(requests, shows_all=len(visible_requests) == len(requests))
     mentions = _list_pending_approver_handles(requests, connection) if is_open else []
-    card = Message(
-        title=heading, text="\n".join(lines), facts=tuple(unique_facts), buttons=buttons, mentions=tuple(mentions)
-    )
+    card = Message(title=heading, text="\n".join(lines), facts=tuple(unique_facts), mentions=tuple(mentions))
+    # Voting is offered only if the chat may see every environment.
+    card = add_approval_buttons(card, requests, shows_all=len(visible_requests) == len(requests))
     return CardContent(card, is_final=group.finished_at is not None)
 
 
@@ -281,15 +284,11 @@ def _build_approval_card(approval_request: ApprovalRequest, connection: Connecti
     """Build the approval card: subject, required approvers, deadline and votes. Mentions only pending approvers."""
     is_open = approval_request.state == ApprovalState.OPEN
     facts = list(_iter_approval_facts([approval_request], is_open))
-    # If the request is for a status update, show the subject line that would be sent. The request's title omits it.
-    status_update = PendingUpdate.objects.filter(approval_request=approval_request).first()
-    if status_update and status_update.subject:
-        facts.insert(0, f"Subject: {status_update.subject}")
-    buttons = list(build_approval_buttons([approval_request]))
+    links = []
     if code_changes := find_fetched_changes(approval_request):
         facts.append(code_changes.summary)
         if code_changes.url:
-            buttons.append(Button("View comparison", "open-comparison", url=code_changes.url))
+            links.append(Button("View comparison", "open-comparison", url=code_changes.url))
 
     if is_open:
         heading = _get_open_heading([approval_request])
@@ -297,9 +296,9 @@ def _build_approval_card(approval_request: ApprovalRequest, connection: Connecti
     else:
         heading = TITLE_BY_STATE[approval_request.state]
         mentions = []
-    return Message(
-        title=heading, text=approval_request.title, facts=tuple(facts), buttons=tuple(buttons), mentions=tuple(mentions)
-    )
+    card = Message(title=heading, text=approval_request.title, facts=tuple(facts), mentions=tuple(mentions))
+    card = add_approval_buttons(card, [approval_request])
+    return replace(card, buttons=(*card.buttons, *links))
 
 
 def _iter_approval_facts(requests: Sequence[ApprovalRequest], is_open: bool) -> Iterator[str]:

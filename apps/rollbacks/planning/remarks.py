@@ -1,13 +1,15 @@
-"""The findings of a plan that are repeated in approval messages, for approvers who do not open the plan."""
+"""The facts and findings of a plan that are repeated in approval messages, for approvers who do not open the plan."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.lifecycle import Fact
 from apps.releases.targets.eligibility import TargetStatus
-from apps.rollbacks.models import Plan
+from apps.rollbacks.models import Plan, Rollback
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
@@ -23,6 +25,17 @@ REMARK_CODES = (
     NEXT_ACTION_FINDING_CODE,
 )
 NO_EVIDENCE_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.NO_EVIDENCE}"
+
+
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
+    """For a request to start a run, return the requester's reason for the target, their inputs and the steps."""
+    run = Rollback.objects.select_related("plan").filter(approval_request=approval_request).first()
+    if run is None:  # it was replanned, and has a new request
+        return []
+    plan = load_plan(run)
+    facts = [Fact("Reason", plan["chosen_because"])] if plan.get("chosen_because") else []
+    facts += [Fact(f"Input {name}", str(value)) for name, value in run.inputs.items()]
+    return [*facts, Fact("Steps", "; ".join(step["name"] for step in plan["steps"]))]
 
 
 def list_remarks(approval_request: ApprovalRequest) -> list[str]:

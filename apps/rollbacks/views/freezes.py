@@ -18,6 +18,7 @@ from apps.accounts.rest_api import paginate_history
 from apps.accounts.visibility import can_see, filter_by_visibility, filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
+from apps.approvals.requests.lifecycle import Fact, get_facts
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.core.local_times import show_dst_notes
@@ -64,6 +65,10 @@ class FreezeRow:
         """The starts of the latest occurrences that were lifted."""
         latest = sorted(self.freeze.lifted_occurrences)[-MAX_LIFTED_OCCURRENCES:]
         return [self.freeze.schedule.format_time(start) for start in latest]
+
+    @property
+    def lift_facts(self) -> list[Fact]:
+        return list(get_facts(self.approval_request)) if self.approval_request else []
 
     @property
     def lift_extent(self) -> str:

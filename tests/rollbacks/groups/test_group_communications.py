@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
-from apps.communications.chat import buttons, group_progress, live_messages
+from apps.communications.chat import buttons, group_progress, live_messages, votes
 from apps.communications.models import LiveMessageKind, Notification
 from apps.communications.notifications import dispatcher, group_notifications, run_notifications, stopped_runs
 from apps.communications.notifications.approval_messages import ApprovalMessage
@@ -119,11 +119,12 @@ def test_chat_button_decides_the_whole_group(fleet: Fleet, chat: Connection, mon
     assert [button.action for button in build_card(chat).buttons] == [buttons.READ]
     monkeypatch.setattr(buttons, "affects_production", lambda request: False)
     approve = build_card(chat).buttons[0]
+    assert "\nSteps: " in build_card(chat).text
     assert approve.value.endswith(group.plan_hash)
     for person in (fleet.ava, fleet.cleo):
-        monkeypatch.setattr(buttons.accounts, "find_linked_person", lambda *args, person=person: person)
+        monkeypatch.setattr(votes.accounts, "find_linked_person", lambda *args, person=person: person)
         interaction = ChatInteraction("T1", "U1", "user", "C1", action=approve.action, value=approve.value)
-        buttons.handle_vote(chat, interaction, delivery=person.name)
+        votes.handle_vote(chat, interaction, delivery=person.name)
     group.refresh_from_db()
     assert (group.state, group.current_stage) == ("running", 1)
 
