@@ -33,7 +33,6 @@ from apps.releases.tracking import host_polling
 from apps.rollbacks import declaration, proposals
 from apps.rollbacks.models import Rollback, RollbackQuerySet
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.approval_rules import needs_other_approvers
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 
@@ -81,9 +80,6 @@ def declare_incident(request: Request, arguments: DeclarationArguments) -> Field
     incident = declaration.select_incident([environment], by=person)  # an open one, or an unsaved one with defaults
     is_new = not declaration.is_declared(incident)
     if is_new:
-        has_more_serious_incident = declaration.understates_open_incident(incident, [environment])
-        if has_more_serious_incident:  # possibly one that the user cannot see
-            raise _build_refusal("A new incident here could lower the approvals needed.", "other_incident")
         default_severity = incident.severity
         incident = lifecycle.declare(
             request.organisation,
@@ -169,14 +165,7 @@ def _store_proposal(proposal: proposals.PreparedProposal) -> Rollback:
     if unfinished_run:
         raise _build_refusal(f"{unfinished_run.reference} is already open in {environment}.", "rollback_open")
 
-    rollback = proposals.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
-    # Choosing a milder incident must not bypass the approvals that another one requires. The check reads the stored
-    # approval request, so it comes after the proposal.
-    for other in Incident.objects.active().affecting(environment).filter(drill__isnull=True):
-        worst_severity = min(incident.approval_severity, other.approval_severity)  # P0 is most severe
-        if needs_other_approvers(rollback, worst_severity, incident.impacts | other.impacts):
-            raise _build_refusal("Another open incident here requires different approvers.", "other_incident")
-    return rollback
+    return proposals.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
 
 
 def _build_refusal(reason: str, code: str) -> ApplicationError:

@@ -8,6 +8,7 @@ from apps.accounts.models import Person
 from apps.approvals.requests.acknowledgements import list_person_names
 from apps.communications.paging.status import PagingStatus, list_unacknowledged
 from apps.dashboard.situation import Situation
+from apps.dashboard.unconfirmed_change import UnconfirmedChange, find_unconfirmed_change
 from apps.incidents.commitments import get_acknowledgements
 from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import Incident
@@ -25,6 +26,7 @@ class IncidentWarnings:
     paging_statuses: list[PagingStatus] = field(default_factory=list)
     other_runs: list[Rollback] = field(default_factory=list)  # unfinished, but not in the first panel
     needs_confirmation: bool = False
+    unconfirmed_change: UnconfirmedChange | None = None
     live_problem: str = ""
     ineffective_rollbacks: list[str] = field(default_factory=list)
     unacknowledged_names: list[str] = field(default_factory=list)
@@ -58,6 +60,8 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     runs_without_panel = [run for run in situation.runs if run.group_id or run != situation.current_run]
     if any(run.approved_at for run in runs_without_panel):
         warnings.ineffective_rollbacks = effectiveness.describe_ineffective(runs_without_panel)
+    if related_rows.has_retained_assessments:
+        warnings.unconfirmed_change = find_unconfirmed_change(incident, person)
     if related_rows.has_open_pages:
         warnings.paging_statuses = list_unacknowledged(incident)
     if related_rows.has_pending_acknowledgements:

@@ -12,7 +12,7 @@ from apps.communications.models import Page
 from apps.core.database_functions import database_function
 from apps.deployments.models import Dependency, Environment
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident, Note
+from apps.incidents.models import Incident, Note, RetainedAssessment
 from apps.releases.still_running import annotate_rollback_origin
 from apps.rollbacks.models import Rollback
 
@@ -25,6 +25,7 @@ class RelatedRows:
     has_notes: bool
     has_open_pages: bool
     has_pending_acknowledgements: bool
+    has_retained_assessments: bool
     has_internal_dependencies: bool
     has_overlapping_incidents: bool  # in the primary environment
     has_still_running_releases: bool  # of the primary service
@@ -51,6 +52,7 @@ def _build_flags() -> JSONObject:
         has_notes=Exists(Note.objects.filter(incident_filter)),
         has_open_pages=Exists(open_pages),
         has_pending_acknowledgements=Exists(pending_acknowledgements),
+        has_retained_assessments=Exists(RetainedAssessment.objects.in_force().filter(incident=OuterRef("pk"))),
         has_internal_dependencies=Exists(internal_dependencies),
         has_overlapping_incidents=Exists(other_incidents.filter(is_overlapping)),
         has_still_running_releases=Exists(service_environments.filter(live_release_was_rolled_back_elsewhere)),

@@ -47,7 +47,6 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.approval_rules import needs_other_approvers
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 APPROVAL_KIND = "rollback.standing"
@@ -246,14 +245,10 @@ def _check_other_incidents(rollback: Rollback) -> None:
 
     The message does not name that incident, because its readers may not be allowed to see it.
     """
-    incident = rollback.incident
     approved_runs = Rollback.objects.filter(environment=rollback.environment_id, approved_at__isnull=False)
-    for other in Incident.objects.active().affecting(rollback.environment_id).exclude(pk=incident.pk):
+    for other in Incident.objects.active().affecting(rollback.environment_id).exclude(pk=rollback.incident_id):
         if approved_runs.filter(build_incident_filter(other.pk)).exists():
             raise ApplicationError("A rollback has already run for another open incident in this environment.")
-        severity = min(incident.approval_severity, other.approval_severity)  # P0 is most severe
-        if needs_other_approvers(rollback, severity, incident.impacts | other.impacts):
-            raise ApplicationError("Another open incident in this environment requires different approvers.")
 
 
 def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from copy import copy
 from datetime import UTC, datetime
 from typing import Any
 
@@ -15,6 +16,7 @@ from apps.incidents import events, impact_history, incident_fields, scope
 from apps.incidents.local_rollbacks import link_local_rollbacks
 from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
+from apps.incidents.reassessments import retain_assessment
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
 
@@ -89,8 +91,11 @@ def _correct_fields(incident: Incident, fields: Mapping[str, Any], by: Actor) ->
         # Store the impact so far as internal, so that the status page shows the incident only from now on.
         impact_history.checkpoint(incident, becomes_visible=True)
     old_values = {name: getattr(incident, name) for name in changed_fields}
+    previous = copy(incident)
     for name in changed_fields:
         setattr(incident, name, new_values[name])
+    if previous.impacts - incident.impacts:
+        retain_assessment(previous, by=by)
     _validate_changed_times(incident, changed_fields)
     incident.save(update_fields=changed_fields)
     if "started_at" in changed_fields:

@@ -48,6 +48,9 @@ SEVERITY_CHANGED = register_event_kind(
 SEVERITY_CONFIRMED = register_event_kind(
     "incident.severity_confirmed", "{actor} confirmed the severity as {severity}{together}{because}"
 )
+REASSESSMENT_CONFIRMED = register_event_kind(
+    "incident.reassessment_confirmed", "{actor} confirmed the changes to this {severity} incident as a second user"
+)
 PRIVACY_ASSESSED = register_event_kind(
     "incident.privacy_judged", "{actor} marked personal data or compliance as {whether}{because}"
 )

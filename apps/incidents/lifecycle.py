@@ -39,6 +39,7 @@ from apps.incidents.local_rollbacks import link_local_rollbacks
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
 from apps.incidents.plain_text import clean_text
+from apps.incidents.reassessments import retain_assessment, retain_on_resolution
 from apps.incidents.scope_changes import ImpactChange, set_impacts
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
@@ -190,6 +191,8 @@ def change_severity(
         "judged_with": assessor_names,
         "because": incident_fields.format_reason_suffix(reason),
     }
+    if new_severity > old_severity:  # P0 is most severe
+        retain_assessment(incident, by=by)
     # If an AI assistant declared the incident, approval rules use `fallback_severity` until a person sets the severity.
     confirms_declaration = incident.needs_confirmation
     if confirms_declaration:
@@ -222,6 +225,8 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
     if incident.privacy_at_risk == at_risk:
         return incident
     may_reassess(by, incident).raise_if_denied()  # also needs permission wherever a rollback is unfinished
+    if not at_risk:
+        retain_assessment(incident, by=by)
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
     risk_label = "at risk" if at_risk else "not at risk"
@@ -326,6 +331,7 @@ def resolve(
             confirm="anyway",  # the parameter that overrides this error
         )
 
+    retain_on_resolution(incident, by=by)
     transition(incident, IncidentState.RESOLVED)
     incident.resolved_at = ended_at
     incident.marked_resolved_at = database_now()

@@ -32,6 +32,7 @@ from apps.incidents import corrections, events, impact_history, incident_fields,
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
+from apps.incidents.reassessments import retain_assessment
 from apps.incidents.states import IncidentState, advance_after_merge, close_as_duplicate
 from apps.timeline.audit_log import record_event
 
@@ -210,6 +211,9 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         events.DUPLICATE_ADDED, survivor, by=by, incident=survivor, duplicate=duplicate.reference, because=reason_suffix
     )
     _update_survivor(preview, by=by)
+    if duplicate.impacts - scope.lock(survivor).impacts:  # reloaded, with the merged values
+        retain_assessment(duplicate, by=by)
+    duplicate.retained_assessments.update(incident=survivor)
     for handler in _handlers:  # registered by other apps to move their rows to the survivor
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 from uuid import UUID
 
+from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
@@ -306,6 +307,24 @@ class AffectedEnvironment(OrganisationRow):
     def effective_impact(self) -> str:
         """The impact that was set, or else the one implied by the incident's severity."""
         return self.impact or IMPACT_BY_SEVERITY[self.incident.severity]
+
+
+class RetainedAssessmentQuerySet(models.QuerySet["RetainedAssessment"]):
+    def in_force(self) -> "RetainedAssessmentQuerySet":
+        return self.filter(Q(expires_at=None) | Q(expires_at__gt=Now()))
+
+
+class RetainedAssessment(OrganisationRow):
+    """An incident's severity and impacts in one environment, before a change that no second user has confirmed."""
+
+    incident = TenantForeignKey(Incident, related_name="retained_assessments", on_delete=models.CASCADE)
+    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
+    severity = models.CharField(max_length=2)
+    impacts = ArrayField(models.CharField(max_length=20))
+    changed_by = TenantForeignKey("accounts.Person", null=True, related_name="+")  # None for a service token
+    expires_at = models.DateTimeField(null=True)  # set when the incident is resolved
+
+    objects = RetainedAssessmentQuerySet.as_manager()
 
 
 class AffectedManager(models.Manager["IncidentImpact"]):

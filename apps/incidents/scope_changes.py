@@ -23,6 +23,7 @@ from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.local_rollbacks import link_local_rollbacks
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
+from apps.incidents.reassessments import retain_assessment
 from apps.timeline.audit_log import record_event
 
 
@@ -181,6 +182,7 @@ def _drop_environment(incident: Incident, environment: Environment, *, by: Actor
 
     Also clears the deployment suspected of causing the incident, if it is in that environment.
     """
+    retain_assessment(incident, by=by, environment_ids=[environment.pk])
     incident.affected_environments.filter(environment=environment).delete()
     impact_history.remove_environment(incident, environment.pk)
     component_marks = incident.affected.exclude(component=None)

@@ -27,6 +27,7 @@ urlpatterns = [
     path("incidents/<uuid:pk>/files/<uuid:attachment_id>/", notes.download_attachment, name="attachment"),
     path("incidents/<uuid:pk>/severity/", corrections.update_severity, name="update_severity"),
     path("incidents/<uuid:pk>/privacy/", incidents.update_privacy_risk, name="update_privacy_risk"),
+    path("incidents/<uuid:pk>/confirmation/", incidents.confirm_reassessment, name="confirm_reassessment"),
     path("incidents/<uuid:pk>/affected/", incidents.update_affected, name="update_affected"),
     path("incidents/<uuid:pk>/environments/", environments.environment_list, name="environments"),
     path("incidents/<uuid:pk>/environments/new/", environments.add_environments, name="add_environments"),

@@ -20,7 +20,7 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
-from apps.incidents.models import Incident, IncidentQuerySet, Severity
+from apps.incidents.models import Incident, Severity
 
 MAX_TITLE_LENGTH = 200
 
@@ -66,27 +66,12 @@ def select_incident(environments: Sequence[Environment], *, by: Person, alert: S
     """Return the most severe open incident of the environments, or else a new one that is not saved yet."""
     # Read the next number before searching. If a concurrent declaration takes it, `declare` sees that and fails.
     number = lifecycle.get_next_number(by.organisation)
-    environments = _prefer_production(environments)  # the incident decides who approves a change to production
-    open_incidents = _get_open_incidents(environments).visible_to(by)
+    # The incident decides who approves a change to production, so prefer those environments.
+    environments = [environment for environment in environments if environment.is_production] or environments
+    open_incidents = Incident.objects.active().affecting_any(environments).filter(drill__isnull=True).visible_to(by)
     # Prefer those with a blank `fallback_severity`. It is set while an AI assistant's severity is unconfirmed.
     incident = open_incidents.order_by("fallback_severity", "severity", "-privacy_at_risk", "-declared_at").first()
     return incident or _build_incident(environments, number, by, alert)
-
-
-def understates_open_incident(unsaved: Incident, environments: Sequence[Environment]) -> bool:
-    """Return True if an open incident, even one hidden from the user, is more serious than the `unsaved` new one.
-
-    Proposing under the new incident could then bypass a stricter approval rule.
-    """
-    for incident in _get_open_incidents(_prefer_production(environments)):
-        was_declared_concurrently = incident.number >= unsaved.number
-        if was_declared_concurrently:  # saving the new incident will fail anyway
-            continue
-        is_more_severe = incident.approval_severity < unsaved.severity  # P0 is most severe
-        missing_impacts = incident.impacts - unsaved.impacts  # flags that rules match on, such as a privacy risk
-        if is_more_severe or missing_impacts:
-            return True
-    return False
 
 
 def is_declared(incident: Incident) -> bool:
@@ -115,14 +100,6 @@ def declare(unsaved: Incident, *, by: Person) -> Incident:
             "Another incident was declared at the same time, so no proposal was created. Submit it again."
         )
     return incident
-
-
-def _prefer_production(environments: Sequence[Environment]) -> Sequence[Environment]:
-    return [environment for environment in environments if environment.is_production] or environments
-
-
-def _get_open_incidents(environments: Sequence[Environment]) -> IncidentQuerySet:
-    return Incident.objects.active().affecting_any(environments).filter(drill__isnull=True)
 
 
 def _build_incident(

@@ -185,6 +185,8 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     start_blocker = "" if break_glass_allowed else blockers.start
     reason = step_blocker or start_blocker
     if reason:
+        if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
+            reason = f"{reason} {draft.policy_decision.explanation}"
         raise ApplicationError(
             f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
         )

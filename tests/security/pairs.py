@@ -163,6 +163,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_merge": "POST incidents:merge",
     "create_reopening": "incidents:reopen",
     "create_privacy_judgement": "incidents:update_privacy_risk",
+    "create_reassessment_confirmation": "incidents:confirm_reassessment",
     "create_closure": "incidents:close",
     "list_incident_follow_ups": "incidents:follow_ups",
     "list_notes": "incidents:timeline",

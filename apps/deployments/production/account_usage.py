@@ -112,6 +112,13 @@ def get_roles_reaching_production(environment: Environment) -> dict[str, Account
     return match_production_uses(list_production_uses(environment.organisation_id), links)
 
 
+def list_production_environment_ids(environment: Environment) -> set[UUID]:
+    """Return the IDs of all production environments that share an account or credential with this environment."""
+    links = environment.connections.exclude(role__in=NOTIFICATION_ROLES).select_related("connection__runner")
+    production_uses = [use for use in list_account_uses(environment.organisation_id) if use.in_production]
+    return {use.environment.pk for use in production_uses if match_production_uses([use], links)}
+
+
 def match_production_uses(
     production_uses: Sequence[AccountUse], links: Iterable[EnvironmentConnection]
 ) -> dict[str, AccountUse]:

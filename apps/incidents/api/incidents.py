@@ -17,7 +17,7 @@ from apps.accounts.requests import Request
 from apps.accounts.search.query import parse_query
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.deployments.models import Service
-from apps.incidents import corrections, lifecycle, scope, scope_changes, streams
+from apps.incidents import corrections, lifecycle, reassessments, scope, scope_changes, streams
 from apps.incidents.api.environments import (
     ComponentImpact,
     Impact,
@@ -264,6 +264,16 @@ def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRis
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     lifecycle.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
+    return Status(201, reload_and_serialize(request, incident))
+
+
+@router.post("/incidents/{id}/confirmation", response={201: VisibleIncident}, summary="Confirm a reassessment")
+@rest_api.idempotent
+def create_reassessment_confirmation(request: Request, id: str) -> Status[VisibleIncident]:
+    """Confirms that another user lowered, moved or resolved the incident, so its earlier approvers no longer apply."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
+    reassessments.confirm(incident, by=rest_api.require_person(request))
     return Status(201, reload_and_serialize(request, incident))
 
 

@@ -8,7 +8,7 @@ from django.contrib import messages
 from django.db.models import Q
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.views.decorators.http import require_GET, require_http_methods
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.requests import Request
 from apps.accounts.rest_api.pagination import paginate_pinned_first
@@ -17,7 +17,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error, clean_or_raise
 from apps.core.list_pages import ListPage, update_query_string
 from apps.core.local_times import show_dst_notes
-from apps.incidents import affected, lifecycle, streams
+from apps.incidents import affected, lifecycle, reassessments, streams
 from apps.incidents.environment_status import describe_breaches, describe_firing_alerts
 from apps.incidents.models import Incident
 from apps.incidents.page import timeline as incident_timeline
@@ -86,6 +86,14 @@ def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
     risk_label = "at risk" if at_risk else "not at risk"
     return _redirect_with_success(request, pk, f"Personal data or compliance marked as {risk_label}.")
+
+
+@require_POST
+def confirm_reassessment(request: Request, pk: UUID) -> HttpResponse:
+    reassessments.confirm(get_internal_incident(request, pk), by=request.person)
+    return _redirect_with_success(
+        request, pk, "Change confirmed. A pending rollback keeps its approvers until its plan is updated."
+    )
 
 
 @require_http_methods(["GET", "POST"])

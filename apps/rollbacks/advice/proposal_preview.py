@@ -99,7 +99,9 @@ class ProposalPreview:
         replaced_release = self.source
         reverted = get_reverted_changes(replaced_release, self.target)
         definition = predict_repair_step(self.definition) if self.repair_schema else self.definition
-        return predict_start_policy(incident, definition, self.revision.number, self.inputs, reverted)
+        return predict_start_policy(
+            incident, definition, self.revision.number, self.inputs, reverted, self.requester.pk
+        )
 
     @property
     def losses(self) -> Sequence[str]:

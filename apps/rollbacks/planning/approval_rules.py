@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
+from uuid import UUID
 
 from django.db.models import QuerySet
 
@@ -15,7 +16,8 @@ from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
-from apps.approvals.rules.matching import Situation, get_environment_scopes
+from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
+from apps.approvals.rules.precedence import merge_requirements, satisfies
 from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMPACTS
@@ -41,6 +43,7 @@ from apps.rollbacks.planning.applicable_steps import (
     get_reverted_changes,
 )
 from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
+from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import get_production_roles, has_changing_step, would_change
 from apps.rollbacks.states import RollbackState
@@ -88,8 +91,26 @@ def evaluate_for_run(
         scopes=get_environment_scopes(rollback.environment, reaches_production=plan_changes_production),
         impacts=incident.impacts | _get_plan_impacts(plan, position),
         required_permission=default_rule.permission_code,
+        assessments=_list_run_assessments(rollback, plan),
     )
     return evaluate_situation(rollback.organisation_id, situation, default_rule.policy)
+
+
+def _list_run_assessments(rollback: Rollback, plan: PlanDocument) -> tuple[Assessment, ...]:
+    return list_assessments(
+        rollback.incident, rollback.environment, rollback.requester_id, reaches_production="production" in plan
+    )
+
+
+def build_start_rule(definition: Definition, revision: int, situation: Situation) -> SubjectPolicy:
+    """Return the playbook's own rule for the situation's severity, with the approvers of its other assessments."""
+    rule = build_playbook_rule(definition, revision, situation.severity)
+    for assessment in situation.assessments:
+        requirement = build_playbook_rule(definition, revision, assessment.severity).required_approvers
+        if not satisfies(rule.required_approvers, requirement):
+            merged = merge_requirements(rule.required_approvers, requirement)
+            rule = replace(rule, name=f"{rule.name}, for {assessment.label}", required_approvers=merged)
+    return rule
 
 
 def predict_start_policy(
@@ -98,25 +119,33 @@ def predict_start_policy(
     revision: int,
     inputs: Mapping[str, object],
     reverted: RevertedChanges | None = None,
+    requester_id: UUID | None = None,
 ) -> PolicyDecision:
     """Predict who must approve the start, before planning and without calling providers.
 
     `reverted` holds the changes being reverted, once the target is known.
     """
-    return predict_start_policies(incident, [StartCandidate(definition, revision, inputs)], reverted)[0]
+    return predict_start_policies(incident, [StartCandidate(definition, revision, inputs)], reverted, requester_id)[0]
 
 
 def predict_start_policies(
-    incident: Incident, candidates: Sequence[StartCandidate], reverted: RevertedChanges | None = None
+    incident: Incident,
+    candidates: Sequence[StartCandidate],
+    reverted: RevertedChanges | None = None,
+    requester_id: UUID | None = None,
 ) -> list[PolicyDecision]:
     """Predict who would have to approve starting each candidate playbook for the incident.
 
-    `reverted` holds the release changes that would be undone. It defaults to the current release's. Runs two queries.
+    `reverted` holds the release changes that would be undone. It defaults to the current release's. The requester
+    defaults to the user who declared the incident.
     """
     environment = incident.environment
     reverted = reverted or get_reverted_changes(environment.rollback_source())
     production_roles = get_production_roles(environment)
     catalogue = get_installed_catalogue()
+    assessments = list_assessments(
+        incident, environment, requester_id or incident.declared_by_id, reaches_production=bool(production_roles)
+    )
     cases = []
     for candidate in candidates:
         facts = build_condition_facts(incident, environment.rollback_source(), candidate.inputs, reverted=reverted)
@@ -132,9 +161,9 @@ def predict_start_policies(
             scopes=get_environment_scopes(environment, reaches_production=in_production),
             impacts=incident.impacts | playbook_impacts | release_impacts,
             changes_production=in_production,
+            assessments=assessments,
         )
-        playbook_rule = build_playbook_rule(definition, candidate.revision, incident.approval_severity)
-        cases.append((situation, playbook_rule))
+        cases.append((situation, build_start_rule(definition, candidate.revision, situation)))
     return evaluate_situations(incident.organisation_id, cases)
 
 
@@ -185,10 +214,10 @@ def get_approval_kind(step_kind: str) -> str:
 def assign_step_approvers(
     definition: Definition,
     steps: Sequence[StepSpec],
-    *,
     environment: Environment,
     incident: Incident,
     production_roles: frozenset[str],
+    assessments: tuple[Assessment, ...],
 ) -> None:
     """Add the approvals that the playbook or the organisation's rules require to each planned step.
 
@@ -208,6 +237,7 @@ def assign_step_approvers(
             procedure=definition.slug,
             scopes=get_environment_scopes(environment, reaches_production=in_production),
             impacts=incident.impacts | get_step_impacts([spec], list_step_losses(spec)),
+            assessments=assessments,
         )
         policy_decision = evaluate_situation(organisation_id, situation, _get_step_rule(step, spec["position"]))
         if playbook_names_approvers or _matches_step_rule(policy_decision, step_rule_ids):
@@ -237,6 +267,9 @@ def predict_step_policies(incident: Incident, definition: Definition) -> dict[in
             procedure=definition.slug,
             scopes=get_environment_scopes(environment, reaches_production=in_production),
             impacts=incident.impacts | impacts,
+            assessments=list_assessments(
+                incident, environment, incident.declared_by_id, reaches_production=in_production
+            ),
         )
         policy_decision = evaluate_situation(environment.organisation_id, situation, _get_step_rule(step, position))
         if playbook_names_approvers or _matches_step_rule(policy_decision, step_rule_ids):
@@ -308,41 +341,41 @@ def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str])
     return any(rule.rule_id in step_rule_ids for rule in policy_decision.considered)
 
 
-def needs_other_approvers(rollback: Rollback, severity: str, impacts: frozenset[str]) -> bool:
-    """Return whether the run would need different approvers if its incident had this severity and these impacts."""
-    stored_rule = rollback.approval_request.rule
-    evaluation_inputs = stored_rule.get("decided_by")
-    if evaluation_inputs is None:  # without them, the rules cannot be evaluated again
-        return False
-    stored_situation = evaluation_inputs["situation"]
-    # The stored impacts combine the incident's with the plan's, such as a restore. Only the incident's can change.
-    stored_incident_impacts = INCIDENT_IMPACTS.intersection(stored_situation["impacts"])
-    is_incident_unchanged = stored_situation["severity"] == severity and stored_incident_impacts == impacts
-    if is_incident_unchanged:
-        return False
-
-    default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, severity)
-    plan_impacts = _get_plan_impacts(load_plan(rollback), position=None)
-    old_situation = Situation.from_json(stored_situation)
-    new_situation = replace(old_situation, severity=severity, impacts=impacts | plan_impacts)
-    current_rule = evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
-    return get_effective_terms(current_rule) != get_effective_terms(stored_rule)
-
-
 def get_outdated_reason(rollback: Rollback) -> str:
-    """Explain that the incident was reassessed and needs different approvers, or return ""."""
-    incident = rollback.incident
-    if not needs_other_approvers(rollback, incident.approval_severity, incident.impacts):
+    """Explain that a new or reassessed incident has changed who must approve the start, or return ""."""
+    stored_rule = rollback.approval_request.rule
+    if "decided_by" not in stored_rule:  # without these inputs, the rules cannot be evaluated again
         return ""
-    stored_severity = rollback.approval_request.rule["decided_by"]["situation"]["severity"]
-    change_text = (
-        "was reassessed" if stored_severity == incident.approval_severity else f"is now {incident.approval_severity}"
+    incident = rollback.incident
+    plan = load_plan(rollback)
+    stored = Situation.from_json(stored_rule["decided_by"]["situation"])
+    situation = replace(
+        stored,
+        severity=incident.approval_severity,
+        impacts=incident.impacts | (stored.impacts - INCIDENT_IMPACTS),
+        assessments=_list_run_assessments(rollback, plan),
     )
+    if situation == stored:
+        return ""
+
+    default_rule = build_start_rule(get_definition(rollback.revision), rollback.revision.number, situation)
+    decision = evaluate_situation(rollback.organisation_id, situation, default_rule)
+    is_reassessed = (situation.severity, situation.impacts) != (stored.severity, stored.impacts)
+    if is_reassessed and not situation.assessments:
+        is_current = get_effective_terms(decision.as_plan()) == get_effective_terms(stored_rule)
+    else:  # other incidents come and go, so keep the votes as long as they include every required approver
+        has_permission = decision.required_permission == stored_rule["right"]
+        is_current = has_permission and satisfies(stored_rule, decision.required_approvers)
+    if is_current:
+        return ""
+    if not is_reassessed:
+        return "Another incident in this environment has changed the required approvers"
+    change_text = "was reassessed" if stored.severity == situation.severity else f"is now {situation.severity}"
     return f"{incident.reference} {change_text}, so the required approvers have changed"
 
 
 def require_current_policy(rollback: Rollback) -> None:
-    """Reject the vote as stale if the incident's reassessment has changed the required approvers."""
+    """Reject the vote as stale if a new or reassessed incident has changed the required approvers."""
     if reason := get_outdated_reason(rollback):
         raise lifecycle.StaleRequestError(
             f"{reason}. Your approval was not recorded. Update the plan and approve again.",

@@ -15,12 +15,12 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
-from apps.approvals.rules.matching import Situation, get_environment_scopes
+from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
-from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
+from apps.playbooks.definition.approval_rule import get_step_impacts
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
@@ -28,9 +28,10 @@ from apps.releases.tracking.variable_snapshots import diff_snapshots
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
-from apps.rollbacks.planning.approval_rules import assign_step_approvers
+from apps.rollbacks.planning.approval_rules import assign_step_approvers, build_start_rule
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.loss_order import sort_plan_losses
 from apps.rollbacks.planning.next_actions import list_next_action_warnings
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, PlanHeader, StepSpec
@@ -111,6 +112,10 @@ class ProposalInput:
             unreviewed_steps = find_steps_with_custom_inputs(self.definition, self.inputs)
         return ReadPolicy(self.environment, self.requester, unreviewed_steps, self.is_dry_run, self.runs_custom_reads)
 
+    def list_assessments(self, *, reaches_production: bool) -> tuple[Assessment, ...]:
+        requester_id = None if self.automatic else self.requester.pk  # anyone may have triggered an automatic run
+        return list_assessments(self.incident, self.environment, requester_id, reaches_production=reaches_production)
+
 
 @dataclass(frozen=True)
 class PlanDraft:
@@ -163,15 +168,14 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     findings += [{"level": "warning", "text": text} for text in warnings]
     findings += schema_verdict.findings + list_pipeline_findings(schema_verdict.changes, steps)
 
-    assign_step_approvers(
-        definition, steps, environment=environment, incident=proposal_input.incident, production_roles=production_roles
-    )
+    assessments = proposal_input.list_assessments(reaches_production=changes_production)
+    assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)
     applicable_steps.validate_toggles(steps)
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
     losses = _collect_losses(definition, reverted, steps, placeholder_values, schema_verdict.loss)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirmation_text = environment.service.slug if losses or is_destructive else ""  # approvers must type it
-    policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production)
+    policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production, assessments)
     document: PlanDocument = {
         **_build_header(proposal_input),
         "approvals": policy_decision.as_plan(),
@@ -307,7 +311,11 @@ def _require_feasible(readings: Sequence[PartReading]) -> None:
 
 
 def _evaluate_start_policy(
-    proposal_input: ProposalInput, steps: Sequence[StepSpec], losses: Sequence[str], in_production: bool
+    proposal_input: ProposalInput,
+    steps: Sequence[StepSpec],
+    losses: Sequence[str],
+    in_production: bool,
+    assessments: tuple[Assessment, ...],
 ) -> PolicyDecision:
     """Determine who must approve the start, by severity, playbook, scope and the plan's and incident's impacts."""
     incident = proposal_input.incident
@@ -321,8 +329,9 @@ def _evaluate_start_policy(
         scopes=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
         impacts=incident.impacts | get_step_impacts(steps, losses),
         changes_production=needs_two_person_rule,
+        assessments=assessments,
     )
-    default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.approval_severity)
+    default_rule = build_start_rule(definition, proposal_input.revision.number, situation)
     if proposal_input.automatic:
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule)
     if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook

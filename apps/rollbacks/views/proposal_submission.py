@@ -26,10 +26,6 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES
 
 MAX_DECLARATION_RETRIES = 2
-HIDDEN_INCIDENT_MESSAGE = (
-    "An open incident that you cannot access may require more approvers. "
-    "Ask a responder with access to all services to propose the rollback."
-)
 UNREVIEWED_MESSAGE = "The plan has been updated and is not proposed yet. Review it, then submit it again."
 
 
@@ -86,9 +82,6 @@ class Submission:
             permission = may_declare(self.person, environment)
             if not permission:
                 return deny(f"This rollback needs an incident that covers it. {permission.reason}")
-        # A more serious incident may be open but hidden from the person. A new one must not bypass its approval rules.
-        if self.declares_incident and declaration.understates_open_incident(self.incident, self.environments):
-            return deny(HIDDEN_INCIDENT_MESSAGE)
         return ALLOWED
 
     @property
