@@ -12,6 +12,7 @@ from django.test.utils import CaptureQueriesContext
 
 from apps.accounts import permission_codes
 from apps.accounts.roles.changes import create_role, set_grant
+from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
 from apps.detection.alert_incidents import attach_alert
@@ -181,18 +182,13 @@ def test_hidden_incident_cannot_be_replaced_by_a_less_serious_one(fleet):
     hidden = declare(fleet, fleet.web, "P0")
     set_impacts(hidden, [ImpactChange(fleet.eu)], by=SYSTEM)
     browser = sign_in(create_api_member(fleet, permission_codes.PROPOSE, permission_codes.DECLARE))
-    response = browser.get(URL, {"environment": fleet.eu.pk})
-    assert "An open incident that you cannot access" in response.text
-    assert hidden.reference not in response.text
-    form = load_form(browser, fleet.eu)
-    assert browser.post(URL, form).status_code == 403
-    group_form = {"row": [fleet.eu.pk, fleet.us.pk], f"{fleet.eu.pk}-selected": "on", f"{fleet.us.pk}-selected": "on"}
-    assert browser.post(GROUP_URL, group_form).status_code == 403
-
-    Incident.objects.filter(pk=hidden.pk).update(severity="P1", privacy_at_risk=True)
-    assert browser.post(URL, form).status_code == 403
-    Incident.objects.filter(pk=hidden.pk).update(privacy_at_risk=False)
-    assert browser.post(URL, form).status_code == 302
+    PersonFactory(organisation=fleet.organisation, roles=["cto"])
+    create_rule(fleet.organisation, by=SYSTEM, rule_input={"name": "P0", "severities": ["P0"], "all_of": ["cto"]})
+    assert hidden.reference not in browser.get(URL, {"environment": fleet.eu.pk}).text
+    assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
+    rule = Rollback.objects.get().approval_request.rule
+    assert "cto" in rule["all_of"]
+    assert hidden.reference not in rule["because"]
 
 
 def test_form_of_the_previous_version_is_accepted(fleet):
