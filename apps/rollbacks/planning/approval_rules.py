@@ -17,7 +17,7 @@ from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
 from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
-from apps.approvals.rules.precedence import merge_requirements, satisfies
+from apps.approvals.rules.precedence import satisfies
 from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMPACTS
@@ -102,15 +102,12 @@ def _list_run_assessments(rollback: Rollback, plan: PlanDocument) -> tuple[Asses
     )
 
 
-def build_start_rule(definition: Definition, revision: int, situation: Situation) -> SubjectPolicy:
-    """Return the playbook's own rule for the situation's severity, with the approvers of its other assessments."""
-    rule = build_playbook_rule(definition, revision, situation.severity)
-    for assessment in situation.assessments:
-        requirement = build_playbook_rule(definition, revision, assessment.severity).required_approvers
-        if not satisfies(rule.required_approvers, requirement):
-            merged = merge_requirements(rule.required_approvers, requirement)
-            rule = replace(rule, name=f"{rule.name}, for {assessment.label}", required_approvers=merged)
-    return rule
+def add_playbook_approvers(assessments: Sequence[Assessment], definition: Definition) -> tuple[Assessment, ...]:
+    """Return the assessments for a start, each with the playbook's own approvers at its severity."""
+    return tuple(
+        replace(other, playbook_approvers=build_rule(definition.approvals_for(other.severity), "").required_approvers)
+        for other in assessments
+    )
 
 
 def predict_start_policy(
@@ -161,9 +158,10 @@ def predict_start_policies(
             scopes=get_environment_scopes(environment, reaches_production=in_production),
             impacts=incident.impacts | playbook_impacts | release_impacts,
             changes_production=in_production,
-            assessments=assessments,
+            assessments=add_playbook_approvers(assessments, definition),
         )
-        cases.append((situation, build_start_rule(definition, candidate.revision, situation)))
+        playbook_rule = build_playbook_rule(definition, candidate.revision, incident.approval_severity)
+        cases.append((situation, playbook_rule))
     return evaluate_situations(incident.organisation_id, cases)
 
 
@@ -347,18 +345,18 @@ def get_outdated_reason(rollback: Rollback) -> str:
     if "decided_by" not in stored_rule:  # without these inputs, the rules cannot be evaluated again
         return ""
     incident = rollback.incident
-    plan = load_plan(rollback)
+    definition = get_definition(rollback.revision)
     stored = Situation.from_json(stored_rule["decided_by"]["situation"])
     situation = replace(
         stored,
         severity=incident.approval_severity,
         impacts=incident.impacts | (stored.impacts - INCIDENT_IMPACTS),
-        assessments=_list_run_assessments(rollback, plan),
+        assessments=add_playbook_approvers(_list_run_assessments(rollback, load_plan(rollback)), definition),
     )
     if situation == stored:
         return ""
 
-    default_rule = build_start_rule(get_definition(rollback.revision), rollback.revision.number, situation)
+    default_rule = build_playbook_rule(definition, rollback.revision.number, situation.severity)
     decision = evaluate_situation(rollback.organisation_id, situation, default_rule)
     is_reassessed = (situation.severity, situation.impacts) != (stored.severity, stored.impacts)
     if is_reassessed and not situation.assessments:

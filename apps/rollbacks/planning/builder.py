@@ -20,7 +20,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
-from apps.playbooks.definition.approval_rule import get_step_impacts
+from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
@@ -28,7 +28,7 @@ from apps.releases.tracking.variable_snapshots import diff_snapshots
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
-from apps.rollbacks.planning.approval_rules import assign_step_approvers, build_start_rule
+from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.incident_assessments import list_assessments
@@ -329,9 +329,9 @@ def _evaluate_start_policy(
         scopes=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
         impacts=incident.impacts | get_step_impacts(steps, losses),
         changes_production=needs_two_person_rule,
-        assessments=assessments,
+        assessments=add_playbook_approvers(assessments, definition),
     )
-    default_rule = build_start_rule(definition, proposal_input.revision.number, situation)
+    default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.approval_severity)
     if proposal_input.automatic:
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule)
     if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook
