@@ -105,7 +105,7 @@ def test_taking_an_incident_away_keeps_its_approvers(team, change):
     if change == "resolve":
         incidents.resolve(team.incident, by=team.rae)
     elif change == "move":
-        scope_changes.move(team.incident, EnvironmentFactory(service=team.environment.service), by=team.rae)
+        scope_changes.move(team.incident, EnvironmentFactory(service=team.environment.service, name="eu"), by=team.rae)
     else:
         incidents.change_severity(team.incident, by=team.rae, severity="P3")
         merging.merge(team.incident, incident, by=team.rae)
