@@ -217,7 +217,10 @@ def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
             f"The plan has changed (new hash: {subject['plan_hash']}). Nothing was approved. Review the new plan."
         )
     heading = f"{review.title}, requested by {_format_requester(subject)}"
-    print_message("\n".join([heading, *review.details, subject["html_url"]]))
+    # A plan's facts, such as the requester's inputs, are on its approval request.
+    requests = [request for request in portal.paginate("/approvals") if request["plan_hash"] == subject["plan_hash"]]
+    facts = [f"{fact['label']}: {fact['text']}" for request in requests for fact in request.get("facts", ())]
+    print_message("\n".join([heading, *facts, *review.details, subject["html_url"]]))
 
     decision = "reject" if args.reject else "approve"
     # Accepting data loss or risks has its own prompts, which replace the generic confirmation.
@@ -246,9 +249,8 @@ def _load_review(portal: PortalClient, reference: str | None) -> Review:
             if not approval_request.get("facts_complete", True):  # older portals do not report it
                 url = approval_request["html_url"]
                 raise UsageError(f"This request can be read in full only in the portal. Decide on it there: {url}")
-            facts = [f"  {fact['label']}: {fact['text']}" for fact in approval_request.get("facts", ())]
             path = f"/approvals/{approval_request['id']}/votes"
-            return Review(approval_request, approval_request["title"], facts, path)
+            return Review(approval_request, approval_request["title"], [], path)
     rollback = lookup.resolve_rollback(portal, reference)
     if groups.is_group(rollback):
         return _load_group_review(portal, rollback)

@@ -34,6 +34,7 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     code, _, stderr = run_cli(scenario.ava, "approve")
     assert code == command_line.EXIT_USAGE
     assert "   1  Put the previous version back" in stderr
+    assert "Steps: Put the previous version back" in stderr  # from the request's facts
     assert "Incident: INC-1  P1  Share links fail\nLive version: v2.31.0" in stderr
     assert "Error rate: unknown" in stderr
     assert "--accept 'Share links made since then stop opening.'" in stderr

@@ -77,7 +77,7 @@ def get_sender_approval(incident: Incident, *, author: Principal) -> PolicyDecis
     if reason:
         raise ApplicationError(
             f"The update was not posted. You cannot send updates, and no one who can is able to approve it. {reason}",
-            code="no_approver",
+            code="nobody_else",
         )
     return policy_decision
 
