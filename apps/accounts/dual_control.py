@@ -2,6 +2,9 @@
 
 Such an action calls `request_second_approval` and changes nothing while the request is pending. The approvals app
 handles the request. After approval, the handler in `CHANGE_HANDLERS` applies the change as the original requester.
+
+Safety does not depend on an action asking: what it changes has no effect on approvals until it is in the baseline.
+It offers its change with `record_change`, and otherwise the change is listed for review.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from uuid import UUID
 from django.db.models import Model
 
 from apps.accounts.actors import Actor
+from apps.accounts.baseline_entries import Selector
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import (
     ADMINISTER,
@@ -57,6 +61,7 @@ class SensitiveChange:
     - `involved_people`: people whose approval alone is not enough, as a mapping of ID to reason.
     - `ignores_link_duplicates`: approvers paired with the requester by copied invite links count as absent.
     - `always_needs_approval`: the change needs approval whichever permissions it affects.
+    - `depends_on`: the baseline entries that give the change its meaning. The approval is bound to their content.
     """
 
     action: str
@@ -68,6 +73,7 @@ class SensitiveChange:
     involved_people: Mapping[str, str] = field(default_factory=dict)
     ignores_link_duplicates: bool = False
     always_needs_approval: bool = False
+    depends_on: Sequence[Selector] = ()
 
 
 @dataclass(frozen=True)
@@ -90,18 +96,20 @@ FindPendingCallback = Callable[[Sequence[Model]], list[PendingChange]]
 # Takes the subject, action, actor, reason and arguments.
 WithdrawCallback = Callable[[Model, str, Actor, str, Mapping[str, object]], None]
 ReviewerRolesCallback = Callable[[UUID], set[str]]
+RecordChangeCallback = Callable[[UUID, Actor, Sequence[Selector]], None]
 ChangeHandler = Callable[[Person, Mapping[str, Any]], object]
 CHANGE_HANDLERS: Registry[str, ChangeHandler] = Registry("registrations")  # called with the requester
 
 
 @dataclass(frozen=True)
 class ApprovalBackend:
-    """The callbacks that request approval, list and withdraw pending changes, and find reviewer roles."""
+    """The callbacks that request approval, list and withdraw pending changes, find reviewers and record changes."""
 
     request_approval: RequestApprovalCallback
     find_pending: FindPendingCallback
     withdraw: WithdrawCallback
     get_reviewer_roles: ReviewerRolesCallback
+    record_change: RecordChangeCallback
 
 
 _approval_backend: RequiredHook[ApprovalBackend] = RequiredHook("approval backend")
@@ -133,6 +141,14 @@ def request_second_approval(change: SensitiveChange, *, by: Actor) -> PendingCha
             "was changed."
         )
     return _approval_backend.get().request_approval(change, by)
+
+
+def record_change(organisation_id: UUID, by: Actor, *selectors: Selector) -> None:
+    """Add the entries that `by` has just changed to the baseline, if that was approved or needs no review.
+
+    Call it in the transaction of the change, after taking all other locks.
+    """
+    _approval_backend.get().record_change(organisation_id, by, selectors)
 
 
 def list_pending_changes(*subjects: Model) -> list[PendingChange]:

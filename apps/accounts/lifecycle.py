@@ -13,7 +13,8 @@ from django.utils import timezone
 
 from apps.accounts import grants, membership, sessions
 from apps.accounts.actors import Actor, Principal
-from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, record_change, request_second_approval
 from apps.accounts.events import (
     CONTACT_CHANGED,
     INVITATION_REVOKED,
@@ -56,6 +57,7 @@ def create_organisation(slug: str, *, name: str, by: Person | System, time_zone:
         raise InvalidInputError(f"slug: an organisation with the slug {slug} already exists.", field="slug") from error
     grants.create_standard_roles(organisation)
     record_event(ORGANISATION_CREATED, organisation, by=by, name=organisation.name)
+    record_change(organisation.pk, SYSTEM, Selector(EntryKind.ROLE))
     return organisation
 
 
@@ -252,6 +254,7 @@ def reactivate_person(person: Person, *, by: Person) -> Person:
         title=f"Reactivate {person.name}",
         arguments={"person": str(person.pk)},
         affected_permissions=grants.get_combined_permissions(roles_to_approve),
+        depends_on=select_person_access(person),
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change:  # the person stays inactive until it is approved
@@ -323,6 +326,7 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
         arguments=arguments,
         affected_permissions=permissions,
         detail=membership.describe_copied_link(person),  # warns the approver if someone copied the invite link
+        depends_on=[Selector(EntryKind.ROLE, role.pk) for role in roles],
     )
     pending_change = request_second_approval(change, by=by)
     return pending_change is not None
@@ -361,6 +365,15 @@ def create_assignment(person: Person, role: Role, by: Actor, source: str = "") -
     grants.add_to_role_group(person, role)
     clear_permission_cache(person)
     record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
+    # Whoever assigns a role by hand has seen its permissions. A group sync has not.
+    permissions = [] if source else [Selector(EntryKind.ROLE, role.pk)]
+    record_change(person.organisation_id, by, Selector(EntryKind.MEMBER, role.pk, str(person.pk)), *permissions)
+
+
+def select_person_access(person: Person) -> list[Selector]:
+    """Select the baseline entries for the person's roles and their permissions."""
+    permissions = [Selector(EntryKind.ROLE, role.pk) for role in person.roles.order_by("pk")]
+    return [Selector(EntryKind.MEMBER, part=str(person.pk)), *permissions]
 
 
 def _get_role(organisation: Organisation, slug: str) -> Role:

@@ -124,7 +124,7 @@ class Person(OrganisationRow):
         db_default=models.Value([], ArrayField(models.UUIDField())),
         db_column="apart_from",
     )
-    # Notification preferences: disabled channels and quiet hours.
+    former_duplicates = ArrayField(models.UUIDField(), blank=True, default=list, db_default=[])  # set by a trigger
     disabled_channels = ArrayField(
         models.CharField(max_length=8),
         blank=True,

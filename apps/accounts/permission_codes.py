@@ -37,6 +37,7 @@ PERMISSION_LABELS: dict[str, str] = {
 }
 
 ALL_PERMISSIONS: frozenset[str] = frozenset(PERMISSION_LABELS)
+APPROVAL_PERMISSIONS = frozenset({APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION})  # also listed in SQL
 
 # Permissions that can be granted for a single service or environment instead of the whole organisation.
 SCOPED_PERMISSIONS: frozenset[str] = frozenset(

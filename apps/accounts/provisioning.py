@@ -17,6 +17,7 @@ from django.db.models.functions import Now
 
 from apps.accounts import address_reuse, dual_control, grants, lifecycle, membership
 from apps.accounts.actors import SCIM, Actor
+from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.events import DEACTIVATION_FAILED, EMAIL_CHANGED, EXTERNAL_ID_CHANGED, GROUP_SYNC_SKIPPED
 from apps.accounts.models import (
     GroupMapping,
@@ -376,6 +377,7 @@ def _request_approval(directory: ScimDirectory, change: ScimChange) -> None:
         detail=f"Sent with the SCIM token that {directory.owner.name} created. {link_warning}".strip(),
         involved_people={str(owner_id): "created an earlier SCIM token" for owner_id in directory.former_owner_ids},
         always_needs_approval=True,
+        depends_on=[Selector(EntryKind.ROLE, role.pk) for role in _list_affected_roles(change)],
     )
     pending_change = dual_control.request_second_approval(sensitive_change, by=directory.owner)
     if pending_change is None:

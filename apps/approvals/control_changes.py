@@ -17,8 +17,9 @@ from django.db.models import Model, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.actors import Actor
+from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
-from apps.accounts.models import Grant, Person
+from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.people.duplicate_accounts import (
     COMMAND_HINT_MESSAGE,
     DISTINCTION_HINT_MESSAGE,
@@ -28,6 +29,11 @@ from apps.accounts.people.duplicate_accounts import (
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals import events
+from apps.approvals.baseline.advancing import record_approved_changes
+from apps.approvals.baseline.binding import Binding
+from apps.approvals.baseline.descriptions import describe_changes
+from apps.approvals.baseline.entries import load_entries
+from apps.approvals.baseline.unreviewed import get_affected_permissions
 from apps.approvals.models import ApprovalRequest, ControlChange
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
@@ -42,6 +48,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.timeline.audit_log import System, record_event
 
 REQUEST_KIND = "control.change"
+REVIEW_ACTION = "baseline.review"  # approves earlier changes and makes none; also referenced in SQL
 PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
 POLICY_NAME = "Weakening a control requires a second approver"
 EXPIRES_MINUTES = 7 * 24 * 60
@@ -59,12 +66,17 @@ class OtherApprovers(NamedTuple):
     grant: Grant | None = None
 
 
-def request_second_approval(change: SensitiveChange, by: Person) -> PendingChange | None:
+def request_second_approval(
+    change: SensitiveChange, by: Person, binding: Binding | None = None
+) -> PendingChange | None:
     """Request a second person's approval for a sensitive change. An identical open request is reused.
 
-    Returns None if no one else could approve it, in which case the caller may apply the change directly.
+    Returns None if no one else could approve it, in which case the caller may apply the change directly. The default
+    `binding` is to the present content of what the change depends on.
     """
-    approvers = _find_other_approvers(by, change.affected_permissions)
+    binding = binding or Binding.capture(by.organisation_id, change.depends_on)
+    bound_permissions = get_affected_permissions(by.organisation_id, binding.changes)
+    approvers = _find_other_approvers(by, change.affected_permissions | bound_permissions)
     # A user who copies an invite link could accept it themselves, so some changes do not count the resulting account.
     are_all_possible_duplicates = (
         approvers is not None and change.ignores_link_duplicates and not _has_separately_invited_approver(by)
@@ -74,17 +86,21 @@ def request_second_approval(change: SensitiveChange, by: Person) -> PendingChang
         return None
 
     independent_people = _filter_independent(approvers.people, by, change)
-    content = {"deed": change.action, "arguments": dict(change.arguments)}  # "deed" is the stored key for the action
-    content_hash = lifecycle.hash_content(content)
+    content_hash = lifecycle.hash_content(_build_content(change, binding))
     identical_requests = _get_open_requests(change.subject).filter(content_hash=content_hash, requester=by)
     approval_request = identical_requests.first()
     if approval_request is None:
-        approval_request = _create_request(change, content, approvers, by)
+        approval_request = _create_request(change, binding, approvers, by)
     return _to_pending_change(approval_request, independent_people)
 
 
+def _build_content(change: SensitiveChange, binding: Binding) -> dict[str, object]:
+    # "deed" is the stored key for the action.
+    return {"deed": change.action, "arguments": dict(change.arguments), "binding": binding.as_json()}
+
+
 def _create_request(
-    change: SensitiveChange, content: Mapping[str, object], approvers: OtherApprovers, by: Person
+    change: SensitiveChange, binding: Binding, approvers: OtherApprovers, by: Person
 ) -> ApprovalRequest:
     """Open the approval request for a change. It needs at least one vote from a role with the approvers' permission."""
     lock_rules_shared(by.organisation_id)
@@ -109,7 +125,7 @@ def _create_request(
         title=change.title[:MAX_TEXT_LENGTH],
         subject=change.subject,
         requester=by,
-        content=content,
+        content=_build_content(change, binding),
         rule_reason=detail[:MAX_TEXT_LENGTH],
         causes=change.involved_people,  # people with a conflict of interest, who cannot approve it alone
         service=grant.service if grant else None,
@@ -117,7 +133,7 @@ def _create_request(
         **policy_kwargs,
     )
     overflow = {FULL_DETAIL_KEY: detail} if len(detail) > MAX_TEXT_LENGTH else {}
-    store_change(approval_request, change.action, {**change.arguments, **overflow})
+    store_change(approval_request, change.action, {**change.arguments, **overflow}, binding)
     return approval_request
 
 
@@ -139,10 +155,14 @@ def withdraw_pending_changes(
 
 
 def apply_approved_change(approval_request: ApprovalRequest, by: Person | System) -> None:
-    """Apply the approved change as its requester, and notify everyone who has the permission."""
+    """Apply the approved change as its requester, add it to the baseline, and notify the other approvers."""
     change = ControlChange.objects.get(approval_request=approval_request)
+    binding = Binding.from_json(change.binding)
     try:
-        with transaction.atomic():
+        with transaction.atomic(), record_approved_changes(approval_request, binding.changes):
+            if binding.access_selectors:
+                Organisation.objects.select_for_update(no_key=True).get(pk=change.organisation_id)  # as role edits do
+                binding.require_unchanged(change.organisation_id)
             CHANGE_HANDLERS[change.action](approval_request.requester, change.arguments)
     except OperationalError as error:  # two concurrent changes each waited for a lock on the other's request
         raise ApplicationError(
@@ -151,13 +171,16 @@ def apply_approved_change(approval_request: ApprovalRequest, by: Person | System
     notify_approvers(approval_request, by)
 
 
-def store_change(approval_request: ApprovalRequest, action: str, arguments: Mapping[str, object]) -> None:
+def store_change(
+    approval_request: ApprovalRequest, action: str, arguments: Mapping[str, object], binding: Binding | None = None
+) -> None:
     """Mark the request as one that weakens an approval control, and store the action to run once it is granted."""
     ControlChange.objects.create(
         organisation_id=approval_request.organisation_id,
         approval_request=approval_request,
         action=action,
         arguments=dict(arguments),
+        binding=binding.as_json() if binding else {},
     )
 
 
@@ -186,11 +209,22 @@ def withdraw(approval_request: ApprovalRequest, *, by: Person) -> None:
 
 
 def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
-    detail = approval_request.rule_reason
-    if len(detail) == MAX_TEXT_LENGTH:
-        detail = approval_request.control_change.arguments.get(FULL_DETAIL_KEY, detail)
-    detail_facts = [Fact("Details", detail)] if detail else []
-    return [*detail_facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
+    """Return what approvers must read, including every earlier change that the approval adds to the baseline."""
+    change = approval_request.control_change
+    detail = change.arguments.get(FULL_DETAIL_KEY, approval_request.rule_reason)
+    facts = [Fact("Details", detail)] if detail else []
+    binding = Binding.from_json(change.binding)
+    role_selectors = [selector for selector in binding.access_selectors if selector.kind == EntryKind.ROLE]
+    if role_selectors and approval_request.state == ApprovalState.OPEN:
+        roles = [entry for entry in load_entries(change.organisation_id, role_selectors) if entry.live]
+        facts += [Fact("Role", text) for text in describe_changes(change.organisation_id, roles)]
+    changes = [entry for entry in binding.changes if not (role_selectors and entry.kind == EntryKind.ROLE)]
+    is_review = change.action == REVIEW_ACTION
+    label = "Change" if is_review else "Also approves"
+    facts += [Fact(label, text) for text in describe_changes(change.organisation_id, changes)]
+    if is_review:
+        return [*facts, Fact("Effect", "Waivers and approval rules will treat these changes as approved.")]
+    return [*facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
 
 
 def describe_recent_changes(organisation_id: UUID) -> list[str]:

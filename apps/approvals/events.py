@@ -51,6 +51,9 @@ RULE_RETIRED = register_event_kind(
     "rule.retired", "{actor} retired the approval rule “{name}”. Previous definition: {says}"
 )
 DEFAULT_RULE_CREATED = register_event_kind("rule.shipped", "Default approval rule “{name}” was added. {says}")
+CHANGES_APPROVED = register_event_kind(
+    "baseline.approved", "{actor} approved the unreviewed configuration changes without a second user."
+)
 CONTROL_CHANGED = register_event_kind(
     "control.changed", "{actor} approved a change by {name} that weakens an approval control: {title}."
 )

@@ -1,10 +1,11 @@
-"""Models for approval requests, approver slots, votes, rules, escalation and break-glass."""
+"""Models for approval requests, approver slots, votes, rules, the baseline, escalation and break-glass."""
 
 from datetime import datetime
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
+from django.db.models.functions import Now
 from django.utils import timezone
 
 from apps.approvals.states import ApprovalState
@@ -250,6 +251,57 @@ class ControlChange(OrganisationRow):
     )
     action = models.CharField(max_length=40, db_column="deed")
     arguments = models.JSONField()
+    binding = models.JSONField(default=dict, db_default={})  # see `baseline.binding`
+
+
+class BaselineAuthority(models.TextChoices):
+    """What entitled a baseline to replace the previous one."""
+
+    UPGRADE = "upgrade"
+    OPERATOR = "operator"
+    SOLE_APPROVER = "sole_approver"
+    APPROVAL = "approval"
+
+
+class Baseline(OrganisationRow):
+    """An immutable version of everything that decides who must approve, stored as its changes to the previous one.
+
+    `changes` is [{"kind", "subject_id", "part", "content"}], where null content removes an entry. Postgres sets
+    `number`, and `hash`, which covers the changes and the previous baseline's hash.
+    """
+
+    number = models.PositiveIntegerField(db_default=0)
+    changes = models.JSONField()
+    hash = models.CharField(max_length=64, db_default="")
+    authority = models.CharField(max_length=20)
+    person = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)  # the sole approver
+    approval_request = TenantForeignKey(ApprovalRequest, null=True, related_name="+", db_index=False)
+    created_at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["organisation", "number"], name="one_baseline_per_number"),
+            models.CheckConstraint(
+                condition=Q(authority__in=BaselineAuthority.values), name="baseline_authority_is_valid"
+            ),
+        ]
+
+
+class BaselineEntry(OrganisationRow):
+    """One setting of the latest baseline, and the baseline that last changed it. Only a trigger writes these rows."""
+
+    baseline = TenantForeignKey(Baseline, related_name="+", db_index=False)
+    kind = models.CharField(max_length=20)
+    subject_id = models.UUIDField()
+    part = models.TextField()
+    content = models.JSONField()
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(
+                fields=["organisation", "kind", "subject_id", "part"], name="one_baseline_entry_per_setting"
+            )
+        ]
 
 
 class EscalationLevel(OrganisationRow):

@@ -4,6 +4,7 @@ from apps.accounts.dual_control import ApprovalBackend, register_approval_backen
 from apps.accounts.roles.staffing import register_role_requirements
 from apps.accounts.sessions import register_credential_revoker
 from apps.approvals import control_changes, outdated_requests, rule_lifecycle
+from apps.approvals.baseline import advancing, review
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.requests import lapsed_votes
 from apps.approvals.requests.lifecycle import register_decision_handlers
@@ -27,11 +28,13 @@ register_approval_backend(
         control_changes.list_pending_changes,
         control_changes.withdraw_pending_changes,
         procedures.get_reviewer_roles,
+        advancing.record_change,
     )
 )
 register_decision_handlers(
     control_changes.REQUEST_KIND, granted=control_changes.apply_approved_change, facts=control_changes.get_facts
 )
+register_change_handler(control_changes.REVIEW_ACTION, review.apply_approved_review)
 register_change_handler("rule.make", rule_lifecycle.apply_approved_change)
 register_change_handler("rule.change", rule_lifecycle.apply_approved_change)
 register_change_handler("rule.retire", rule_lifecycle.apply_approved_change)

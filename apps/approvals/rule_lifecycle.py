@@ -15,18 +15,20 @@ from uuid import UUID
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person, Role
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.approvals import events
+from apps.approvals.baseline.unreviewed import select_waived
 from apps.approvals.models import Rule
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.descriptions import describe_rule, requires_approval
 from apps.approvals.rules.removed_approvers import require_team_of_one
 from apps.approvals.rules.validation import clean_rule
-from apps.approvals.rules.weakening import list_weakenings
+from apps.approvals.rules.weakening import Weakening, list_weakenings
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
 
@@ -55,10 +57,13 @@ class RuleChange:
             return False
         return self.old_rule is None or _serialize_rule_fields(self.old_rule) != _serialize_rule_fields(self.new_rule)
 
-    def get_rules_after(self, rules: Sequence[Rule]) -> list[Rule]:
-        """Return `rules` as they would be after this change."""
-        other_rules = [rule for rule in rules if rule != self.old_rule]
-        return [*other_rules, self.new_rule] if self.new_rule else other_rules
+    def list_weakenings(self) -> list[Weakening]:
+        """Return examples of the requests that the change makes easier to approve."""
+        new_rules = [self.new_rule] if self.new_rule else []
+        rules_after = [*(rule for rule in self.rules_before if rule != self.old_rule), *new_rules]
+        changed_rules = [self.old_rule, *new_rules] if self.old_rule else new_rules
+        roles = list(Role.objects.filter(organisation=self.organisation))
+        return list_weakenings(self.rules_before, rules_after, changed_rules, roles)
 
 
 @transaction.atomic
@@ -96,18 +101,12 @@ def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Create, update or retire a rule after a second person has approved it.
-
-    Raises ApplicationError if other rules have changed, so that the result would be weaker than the one reviewed.
-    """
+    """Create, update or retire a rule after a second person has approved it."""
     organisation = by.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
     rule_id = UUID(arguments["rule"]) if arguments["rule"] else None
     fields = _deserialize_rule_fields(arguments["fields"]) if arguments["fields"] else None
-    change = _prepare_change(organisation, rule_id, fields)
-    if "rules_before" in arguments:  # missing in requests from earlier versions
-        _require_reviewed_result(change, arguments["rules_before"])
-    _apply_change(change, by)
+    _apply_change(_prepare_change(organisation, rule_id, fields), by)
 
 
 def _prepare_change(
@@ -131,8 +130,7 @@ def _request_approval_if_needed(change: RuleChange, by: Person | System, action:
     A waiver needs approval even if another rule outranks it everywhere.
     """
     organisation = change.organisation
-    roles = list(Role.objects.filter(organisation=organisation))
-    weakenings = list_weakenings(change.rules_before, change.get_rules_after(change.rules_before), roles)
+    weakenings = change.list_weakenings()
     if not weakenings and not change.defines_waiver:
         return False
 
@@ -144,7 +142,6 @@ def _request_approval_if_needed(change: RuleChange, by: Person | System, action:
     arguments = {
         "rule": str(change.old_rule.pk) if change.old_rule else "",
         "fields": _serialize_rule_fields(change.new_rule) if change.new_rule else {},
-        "rules_before": {str(rule.pk): _serialize_rule_fields(rule) for rule in change.rules_before},
     }
     # Approving a restore or destructive action in production takes a stronger ("elevated") permission than APPROVE.
     elevated_permission = weakenings[0].situation.elevated_permission if weakenings else ""
@@ -155,29 +152,13 @@ def _request_approval_if_needed(change: RuleChange, by: Person | System, action:
         arguments=arguments,
         affected_permissions=frozenset({elevated_permission or APPROVE}),
         detail=describe_rule(change.rule, get_role_names(organisation.pk)),
+        depends_on=[Selector(EntryKind.RULE), *(select_waived(change.rule) if change.defines_waiver else [])],
     )
     if request_second_approval(sensitive_change, by=by):
         return True
     if waives_approval and isinstance(by, Person):
         require_team_of_one(by)
     return False
-
-
-def _require_reviewed_result(change: RuleChange, stored_rules: Mapping[str, Mapping[str, object]]) -> None:
-    """Raise ApplicationError if the change weakens more now than it did for the rules stored with its request."""
-    rules_at_request = [Rule(pk=UUID(pk), **_deserialize_rule_fields(fields)) for pk, fields in stored_rules.items()]
-    unreviewed_weakenings = list_weakenings(
-        change.rules_before,
-        change.get_rules_after(change.rules_before),
-        list(Role.objects.filter(organisation=change.organisation)),
-        reviewed_rules=change.get_rules_after(rules_at_request),
-    )
-    if unreviewed_weakenings:
-        raise ApplicationError(
-            "The approval rules have changed since this request was made, and it would now remove more approvals. "
-            "Nothing was changed. Reject it, and ask the requester to submit the change again.",
-            code="stale_plan",
-        )
 
 
 def _apply_change(change: RuleChange, by: Person | System) -> Rule:
@@ -194,6 +175,7 @@ def _apply_change(change: RuleChange, by: Person | System) -> Rule:
     else:
         old_description = describe_rule(change.old_rule, names_by_role)
         record_event(events.RULE_CHANGED, rule, by=by, name=rule.name, before=old_description, says=description)
+    record_change(rule.organisation_id, by, Selector(EntryKind.RULE, rule.pk))
     void_outdated_requests(change.organisation, by=by, rule_name=rule.name, locked_ids=change.locked_request_ids)
     return rule
 

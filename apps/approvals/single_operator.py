@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
@@ -64,5 +65,6 @@ def enable(organisation: Organisation, *, by: Person) -> Rule:
     )
     description = describe_rule(rule, names_by_role={})
     record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=description)
+    record_change(organisation.pk, by, Selector(EntryKind.RULE, rule.pk))
     void_outdated_requests(organisation, by=by, rule_name=rule.name, locked_ids=open_request_ids)
     return rule

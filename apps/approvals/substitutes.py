@@ -8,8 +8,12 @@ from itertools import chain
 from typing import NamedTuple
 from uuid import UUID
 
+from django.db.models import Exists, OuterRef, TextField
+from django.db.models.functions import Cast
+
+from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.models import Substitute
-from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.approvals.models import ApprovalRequest, ApproverSlot, BaselineEntry
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
@@ -24,7 +28,14 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
     role_slugs = {role for roles in slot_roles for role in roles}
     if not role_slugs:
         return [[] for _ in slot_roles]
+    baseline_entries = BaselineEntry.objects.filter(
+        organisation_id=approval_request.organisation_id,
+        kind=EntryKind.SUBSTITUTE,
+        subject_id=OuterRef("role_id"),
+        part=Cast(OuterRef("person_id"), TextField()),
+    )
     substitutes = Substitute.objects.filter(
+        Exists(baseline_entries),
         organisation_id=approval_request.organisation_id,
         role__slug__in=role_slugs,
         person__active=True,

@@ -17,6 +17,8 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
@@ -127,6 +129,7 @@ def _seed_team(
     if team.slug in BREAK_GLASS_TEAMS:
         organisation.break_glass_allowed = True
         organisation.save(update_fields=["break_glass_allowed"])
+        record_change(organisation.pk, SYSTEM, Selector(EntryKind.BREAK_GLASS))
     if team.slug == "pulse":  # this team demonstrates automatic incident detection
         _enable_signals(environment, people)
 

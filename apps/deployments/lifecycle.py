@@ -11,7 +11,8 @@ from django.db.models import Model, Q
 from django.db.models.functions import Now
 
 from apps.accounts.actors import Actor
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.models import ApprovalRequest
@@ -135,6 +136,7 @@ def create_environment(
     record_production_accounts(environment)
     sync_blocked_connections(environment.organisation_id)
     record_event(events.ENVIRONMENT_CREATED, environment, by=by, environment=environment.name, service=service.name)
+    record_change(environment.organisation_id, by, *select_environment(environment.pk))
     return environment
 
 
@@ -192,6 +194,8 @@ def change_environment(
         if environment.error_limit_percent != old_threshold:
             details[PREVIOUS_THRESHOLD_KEY] = old_threshold
         record_event(events.ENVIRONMENT_CHANGED, environment, details, by=by, **get_environment_names(environment))
+        selectors = [Selector(EntryKind.CONNECTION, environment.pk, role) for role in connections or {}]
+        record_change(environment.organisation_id, by, Selector(EntryKind.ENVIRONMENT, environment.pk), *selectors)
     return environment
 
 
@@ -319,6 +323,7 @@ def apply_approved_kind_change(by: Person, payload: Mapping[str, str]) -> None:
     environment.save(update_fields=["kind"])
     sync_blocked_connections(environment.organisation_id)
     record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=changes, **get_environment_names(environment))
+    record_change(environment.organisation_id, by, Selector(EntryKind.ENVIRONMENT, environment.pk))
 
 
 def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
@@ -327,7 +332,15 @@ def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
     title = f"Change {environment} from {environment.kind} to {kind}"
     affected_permissions = frozenset({APPROVE, APPROVE_RESTORES})
     detail = describe_runner_access(environment)
-    return SensitiveChange(KIND_CHANGE_CONTROL, environment, title, payload, affected_permissions, detail)
+    return SensitiveChange(
+        KIND_CHANGE_CONTROL,
+        environment,
+        title,
+        payload,
+        affected_permissions,
+        detail,
+        depends_on=select_environment(environment.pk),
+    )
 
 
 def _set_kind_and_void_requests(

@@ -5,7 +5,7 @@ the environment. It expires, and anyone who may approve, propose or freeze there
 every start against it (`check_pre_approval`).
 
 Whoever chooses what is measured can make a healthy release look broken, at any later time. A watch's pre-approval
-therefore applies only to the monitoring settings that its approvers saw.
+therefore applies only to the monitoring settings, and to the connections, that its approvers saw.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 from uuid import UUID
 
 import psycopg
-from django.db import DatabaseError, transaction
+from django.db import DatabaseError, connection, transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
@@ -28,12 +28,13 @@ from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.requests.pre_approvals import grant_from_pre_approval
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action
-from apps.approvals.rules.matching import EnvironmentScope, Situation
+from apps.approvals.rules.matching import Situation, get_environment_scopes
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments.models import Environment
 from apps.deployments.monitoring_settings import describe_monitoring
+from apps.deployments.production.account_usage import list_reached_environments
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
@@ -47,6 +48,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.production_reach import get_production_roles, predict_targets, would_change
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 APPROVAL_KIND = "rollback.standing"
@@ -54,8 +56,8 @@ MAX_DAYS = 31
 MIN_INTERVAL_MINUTES, MAX_INTERVAL_MINUTES = 10, 7 * 24 * 60
 REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
 NOT_COVERED_SQLSTATE = "RG017"
-MONITORING_CHANGED_REASON = (
-    "The monitoring settings, the public URL or the version endpoint changed after the pre-approval was requested."
+CONFIGURATION_CHANGED_REASON = (
+    "The environment, its monitoring settings or one of its connections changed after the pre-approval was requested."
 )
 
 
@@ -90,6 +92,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         _close_stale_or_raise(existing, revision)
 
     until = database_now() + timedelta(days=days)
+    configuration_hash = fetch_configuration_hash(watch.environment)
     approval_request = approval_requests.request_approval(
         organisation=watch.organisation,
         kind=APPROVAL_KIND,
@@ -108,6 +111,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             "every_minutes": every_minutes,
             "covers_verification": True,  # a failed release verification may also start it
             "monitoring_revision": watch.environment.monitoring_revision,
+            "configuration": configuration_hash,
         },
         causes=conflict_of_interest.find_watch_authors(watch),  # these people do not count as the second approver
         **build_request_options(evaluate_policy(watch)),
@@ -121,6 +125,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         until=until,
         covers_verification=True,
         monitoring_revision=watch.environment.monitoring_revision,
+        configuration_hash=configuration_hash,
     )
 
 
@@ -133,8 +138,15 @@ def evaluate_policy(watch: Watch) -> PolicyDecision:
 def evaluate_start_policy(revision: Revision, environment: Environment, severity: str) -> PolicyDecision:
     """Return who must approve an automatic start. At least one approver is always required."""
     definition = get_definition(revision)
+    catalogue = get_installed_catalogue()
+    reaches_production = would_change(definition, catalogue, get_production_roles(environment))
     situation = Situation(
-        "rollback.start", severity, definition.slug, (EnvironmentScope.from_environment(environment),)
+        "rollback.start",
+        severity,
+        definition.slug,
+        get_environment_scopes(environment, reaches_production=reaches_production),
+        targets=predict_targets(definition, catalogue, list_reached_environments(environment)),
+        revision_hash=revision.content_hash,
     )
     return evaluate_automatic_action(environment, situation, build_playbook_rule(definition, revision.number, severity))
 
@@ -173,9 +185,17 @@ def find_in_force(watch: Watch) -> PreApproval | None:
     return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
 
 
-def covers_monitoring(pre_approval: PreApproval, environment: Environment) -> bool:
-    """Return True if what the environment measures has not changed since the pre-approval was requested."""
-    return pre_approval.monitoring_revision == environment.monitoring_revision
+def fetch_configuration_hash(environment: Environment) -> str:
+    """Return a hash of what decides where a run in the environment acts: its name, kind, URL and connections."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT environment_configuration_hash(%s)", [environment.pk])
+        return str(cursor.fetchone()[0])
+
+
+def covers_configuration(pre_approval: PreApproval, environment: Environment) -> bool:
+    """Return True if what the environment measures and acts on is as it was when the pre-approval was requested."""
+    measures_the_same = pre_approval.monitoring_revision == environment.monitoring_revision
+    return measures_the_same and pre_approval.configuration_hash == fetch_configuration_hash(environment)
 
 
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
@@ -234,8 +254,8 @@ def start_rollback(proposal: Proposal) -> None:
     if rollback.revision.playbook.file_deleted_at:
         raise ApplicationError("The playbook was deleted in Git.")
     environment = Environment.objects.get(pk=rollback.environment_id)  # it may have changed since the poll began
-    if not covers_monitoring(pre_approval, environment):
-        raise ApplicationError(MONITORING_CHANGED_REASON)
+    if not covers_configuration(pre_approval, environment):
+        raise ApplicationError(CONFIGURATION_CHANGED_REASON)
     _check_other_incidents(rollback)
     grant_start(rollback, pre_approval)
 
@@ -305,8 +325,8 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
 def _describe_monitoring(pre_approval: PreApproval) -> str:
     environment = pre_approval.approval_request.environment
     assert environment is not None
-    if not covers_monitoring(pre_approval, environment):
-        return f"{MONITORING_CHANGED_REASON} It starts no rollback."
+    if not covers_configuration(pre_approval, environment):
+        return f"{CONFIGURATION_CHANGED_REASON} It starts no rollback."
     pages = f"{' '.join(list_paths(environment))} at {environment.public_url}"
     settings = describe_monitoring(environment.monitoring)
     return f"{pages if environment.public_url else 'No public URL'}, {settings}. A change suspends the pre-approval."

@@ -180,8 +180,8 @@ def _get_playbook_warning(watch: Watch) -> str:
 
 def _get_pre_approval_warning(watch: Watch, pre_approval: PreApproval, ineligible_approvers: Mapping[UUID, str]) -> str:
     advice = "Revoke the pre-approval and request a new one."
-    if not pre_approvals.covers_monitoring(pre_approval, watch.environment):
-        return f"{pre_approvals.MONITORING_CHANGED_REASON} {advice}"
+    if not pre_approvals.covers_configuration(pre_approval, watch.environment):
+        return f"{pre_approvals.CONFIGURATION_CHANGED_REASON} {advice}"
     requester = pre_approval.approval_request.requester
     if not may(requester, PROPOSE, watch.environment):
         return f"The requester, {requester.name_with_status}, can no longer propose rollbacks here. {advice}"

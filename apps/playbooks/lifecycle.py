@@ -8,7 +8,10 @@ from django.db import IntegrityError, transaction
 from django.db.models import Max
 from django.utils import timezone
 
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Person
+from apps.approvals.baseline.advancing import record_approved_changes
 from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -127,7 +130,8 @@ def on_publication_granted(approval_request: ApprovalRequest, by: Person | Syste
     definition = library.get_definition(revision)
     _require_not_superseded(revision, playbook)
     _require_no_lint_errors(revision)
-    _publish(playbook, revision, definition, by=approval_request.requester)
+    with record_approved_changes(approval_request):
+        _publish(playbook, revision, definition, by=approval_request.requester)
     notify_approvers(approval_request, by)
 
 
@@ -201,6 +205,7 @@ def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, 
     record_event(
         events.PUBLISHED, playbook, by=by, **details, comment=revision.comment, content_hash=revision.content_hash
     )
+    record_change(playbook.organisation_id, by, Selector(EntryKind.PLAYBOOK, playbook.pk))
     return revision
 
 
@@ -218,6 +223,7 @@ def publish_built_in(
         transition(revision, RevisionState.PUBLISHED, by=by)
         _set_published_revision(playbook, revision, definition)
         record_event(events.SHIPPED, playbook, by=by, playbook=playbook.name, revision=revision.number)
+        record_change(organisation.pk, by, Selector(EntryKind.PLAYBOOK, playbook.pk))
     return playbook
 
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import NamedTuple
 from uuid import UUID
@@ -19,6 +20,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.vote_consumption import translate_vote_errors
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -256,7 +258,8 @@ def propose(
         approved_at=now if auto_start else None,
         wake_at=now,
     )
-    rollback.save(force_insert=True)
+    with translate_vote_errors(approval_request) if auto_start else nullcontext():
+        rollback.save(force_insert=True)
     _create_steps(rollback, draft)
     checklists.open_checklists(rollback, "before")  # those to complete before the run
     _record_proposal(rollback, proposal_input, draft)

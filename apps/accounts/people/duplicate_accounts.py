@@ -2,7 +2,7 @@
 
 The Postgres function `possible_duplicate_accounts` compares the mailbox (ignoring its suffix and dots), the name and
 the name from the SSO provider. It also pairs an unverified account with whoever copied its invite link, and with that
-user's other such accounts. Approval counting uses the same function, so it always matches what is displayed.
+user's other such accounts. A pair outlasts a change of name or address. Approval counting uses the same function.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ MATCH_LABELS = {
     "name": "the same name",
     "link": "had access to the same invite link",
     "copier": "invite links that the same user copied",
+    "former": "had the same name or mailbox",
 }
 DISTINCTION_HINT_MESSAGE = "If you are different people, an administrator can confirm that on the Users page."
 COMMAND_HINT_MESSAGE = (

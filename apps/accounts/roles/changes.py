@@ -12,7 +12,8 @@ from django.db import IntegrityError, transaction
 from django.utils.text import slugify
 
 from apps.accounts import grants
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector, select_role
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANT_CHANGED, ROLE_SUBSTITUTES_CHANGED
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleAssignment, Substitute
@@ -51,6 +52,7 @@ def create_role(
     grants.sync_permissions([role])
     permission_labels = _format_permissions(role.permission_codes)
     record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=permission_labels)
+    record_change(organisation.pk, by, *select_role(role.pk))
     return role
 
 
@@ -75,6 +77,7 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
         title=f"Allow {role.name} to {_format_permissions(gained_permissions)}",
         arguments=arguments,
         affected_permissions=gained_permissions,
+        depends_on=select_role(role.pk),
     )
     if gained_permissions:
         reject_self_escalation(by, role, gained_permissions)
@@ -117,6 +120,7 @@ def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable
         lost=sorted(lost_permissions),
         deeds=permission_labels,
     )
+    record_change(role.organisation_id, by, *select_role(role.pk))
     return role
 
 
@@ -148,6 +152,7 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
         title=f"Allow {role.name} to {_format_permissions(gained_permissions)} in {target}",
         arguments=arguments,
         affected_permissions=gained_permissions,
+        depends_on=select_role(role.pk),
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change:
@@ -193,6 +198,7 @@ def _apply_grant(
         had=sorted(old_permissions),
         lost=sorted(lost_permissions),
     )
+    record_change(role.organisation_id, by, *select_role(role.pk))
     return grant if has_permissions else None
 
 
@@ -228,6 +234,7 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
         title=f"Add {added_names} to the backup approvers for {role.name}",
         arguments=arguments,
         affected_permissions=affected_permissions,
+        depends_on=[Selector(EntryKind.ROLE, role.pk), Selector(EntryKind.SUBSTITUTE, role.pk)],
     )
     pending_change = request_second_approval(change, by=by)
     if pending_change:
@@ -258,6 +265,7 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
         name=role.name,
         people=", ".join(substitute.name for substitute in substitutes) or "none",
     )
+    record_change(role.organisation_id, by, Selector(EntryKind.SUBSTITUTE, role.pk))
     return role
 
 

@@ -8,7 +8,8 @@ from django.db import IntegrityError, transaction
 
 from apps.accounts import lifecycle, provisioning
 from apps.accounts.actors import Actor, Principal
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.events import GROUP_CLAIM_OVERAGE, GROUP_MAPPED, GROUP_UNMAPPED
 from apps.accounts.grants import get_role_permissions
 from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleAssignment
@@ -38,7 +39,14 @@ def add_mapping(organisation: Organisation, *, group: str, role: Role, by: Actor
         raise InvalidInputError(f"group: {group_name} is already mapped to {role.name}.", field="group")
     arguments = {"group": group_name, "role": str(role.pk)}
     title = f"Map the SSO group {group_name} to the {role.name} role"
-    change = SensitiveChange("group.map", organisation, title, arguments, frozenset(get_role_permissions(role)))
+    change = SensitiveChange(
+        "group.map",
+        organisation,
+        title,
+        arguments,
+        frozenset(get_role_permissions(role)),
+        depends_on=[Selector(EntryKind.ROLE, role.pk)],
+    )
     pending_change = request_second_approval(change, by=by)
     if pending_change:
         return None
@@ -64,6 +72,9 @@ def _create_mapping(organisation: Organisation, group_name: str, role: Role, by:
         raise InvalidInputError(f"group: {group_name} is already mapped to {role.name}.", field="group") from error
     record_event(GROUP_MAPPED, role, by=by, role=role.name, group=group_name)
     provisioning.sync_mapping(mapping)
+    record_change(
+        organisation.pk, by, Selector(EntryKind.SSO_GROUP, role.pk, group_name), Selector(EntryKind.ROLE, role.pk)
+    )
     return mapping
 
 

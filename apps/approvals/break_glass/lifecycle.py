@@ -13,12 +13,14 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Model, QuerySet
 
-from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
 from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals import events
+from apps.approvals.baseline.entries import load_changes
 from apps.approvals.models import BreakGlass, ControlChange
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
@@ -76,6 +78,7 @@ def _save_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> O
     if not allowed:
         now = database_now()
         BreakGlass.objects.filter(organisation=organisation, reviewed_at=None, ends_at__gt=now).update(ends_at=now)
+    record_change(organisation.pk, by, Selector(EntryKind.BREAK_GLASS))
     return organisation
 
 
@@ -87,6 +90,8 @@ def may_open(person: Person, environment: PermissionTarget | None, *, allowed: b
     is_enabled = person.organisation.break_glass_allowed if allowed is None else allowed
     if not is_enabled:
         return deny(DISABLED_MESSAGE)
+    if load_changes(person.organisation_id, [Selector(EntryKind.BREAK_GLASS)]):
+        return deny("Break-glass was enabled without a review. It is listed under unreviewed changes.")
     enabler_id = _get_enabler_id(person.organisation_id)
     if person.pk == enabler_id:
         return deny("You cannot use break-glass because you are the user who enabled it.")

@@ -12,6 +12,7 @@ from apps.core.exceptions import ApplicationError
 
 REJECTED_SQLSTATE = "RG010"
 VOTES_MISSING = "RG018"
+OUTSIDE_BASELINE = "RG022"
 
 
 def consume_votes(approval_request: ApprovalRequest) -> None:
@@ -30,13 +31,21 @@ def consume_votes(approval_request: ApprovalRequest) -> None:
 def translate_vote_errors(approval_request: ApprovalRequest) -> Iterator[None]:
     """Wrap a statement that makes Postgres recount the votes in a savepoint.
 
-    Raises ApplicationError if a vote no longer counts because the voter was deactivated or lost the role.
+    Raises ApplicationError if a vote no longer counts because the voter was deactivated or lost the role, or if the
+    request no longer satisfies the baseline.
     """
     try:
         with transaction.atomic():
             yield
     except DatabaseError as error:
         sqlstate = getattr(error.__cause__, "sqlstate", "")
+        if sqlstate == OUTSIDE_BASELINE:
+            raise ApplicationError(
+                "The configuration changed after this plan was created, so it needs other approvals. Nothing was "
+                "started. Update the plan.",
+                code="stale_plan",
+                state=approval_request.state,
+            ) from error
         if sqlstate not in (REJECTED_SQLSTATE, VOTES_MISSING):
             raise
         raise ApplicationError(

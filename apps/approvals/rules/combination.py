@@ -1,8 +1,8 @@
 """Combines the rules selected for several variants of one request, all of which it must satisfy. No I/O.
 
 A request has a variant for each assessment of an incident, each production environment that it reaches, and the
-baseline. Default approvers, such as "any approver", give way if a rule names the approvers of another variant, as they
-would give way to that rule within one variant.
+baseline. Default approvers give way to those that a rule names for an equally or more severe variant, as they would
+give way to that rule within one variant.
 """
 
 from __future__ import annotations
@@ -28,6 +28,10 @@ class Outcome:
         winner = self.selection.winner
         return self.selection.has_primary_approvers and not winner.fallback and not winner.is_two_person_minimum
 
+    def gives_way_to(self, named: Outcome) -> bool:
+        """Return whether these default approvers are replaced by those that a rule names for the other variant."""
+        return self.selection.winner.is_two_person_minimum or named.situation.severity <= self.situation.severity
+
     @property
     def additional_roles(self) -> list[str]:
         """The roles that additive rules require."""
@@ -46,7 +50,8 @@ class Combination:
 def combine(outcomes: Sequence[Outcome]) -> Combination:
     """Return the weakest requirement that satisfies every outcome."""
     named = [outcome for outcome in outcomes if outcome.has_named_approvers]
-    deciding = named or [outcome for outcome in outcomes if outcome.selection.has_primary_approvers][:1]
+    defaults = [outcome for outcome in outcomes if outcome.selection.has_primary_approvers and outcome not in named]
+    deciding = named + [outcome for outcome in defaults if not any(map(outcome.gives_way_to, named))][:1]
     primary: ApprovalRequirement = {}
     roles: list[str] = []
     contributions = []

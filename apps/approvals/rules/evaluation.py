@@ -1,7 +1,7 @@
 """Evaluates an organisation's rules to decide who must approve an action, and why. Read-only.
 
 Every approval request goes through `evaluate_policy`. `Situation` defines what rules are matched against, and
-`precedence` selects among several matching rules.
+`precedence` selects among several matching rules. A decision satisfies both the live rules and the baseline.
 """
 
 from __future__ import annotations
@@ -11,13 +11,11 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, NotRequired
 from uuid import UUID
 
-from django.db.models import Q
-
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions import RolePermissions, list_roles_with_permission, load_roles
-from apps.approvals.models import Rule
-from apps.approvals.rules.combination import Outcome, combine
+from apps.accounts.permissions import list_roles_with_permission
+from apps.approvals.rules.combination import combine
+from apps.approvals.rules.configuration import Configuration
 from apps.approvals.rules.explanation import explain_combination, explain_decision
 from apps.approvals.rules.matching import (
     EnvironmentLike,
@@ -25,13 +23,13 @@ from apps.approvals.rules.matching import (
     Situation,
     get_environment_scopes,
 )
-from apps.approvals.rules.minimums import DEFAULT_DUE_MINUTES, select_with_minimums
+from apps.approvals.rules.minimums import DEFAULT_DUE_MINUTES
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection
-from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
-from apps.approvals.rules.vocabulary import INCIDENT_IMPACTS
+from apps.approvals.rules.variants import UNREVIEWED_CAUSE, list_outcomes
 
 DEFAULT_EXPIRES_MINUTES = 60
+COMBINED_POLICY_NAME = "All applicable rules"
 AUTOMATIC_ROLLBACK_POLICY_NAME = "Automatic rollbacks require approval"
 # The `SubjectPolicy` attributes that are stored under a different key.
 STORED_POLICY_KEYS = {
@@ -119,6 +117,7 @@ class PolicyDecision:
     situation: Situation
     subject_policy: SubjectPolicy | None = None
     considered: tuple[RuleCandidate, ...] = ()
+    awaits_review: bool = False  # it needs more or other approvers because of changes that are not in the baseline
 
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
@@ -226,62 +225,32 @@ def evaluate_situations(
 
     A case pairs a request's attributes with the policy declared by what is being approved, such as a playbook.
     """
-    kinds = {situation.kind for situation, _ in cases}
-    matches_kind = Q(kinds=[]) | Q(kinds__overlap=list(kinds))  # a rule without kinds applies to all
-    rules = list(Rule.objects.filter(matches_kind, organisation_id=organisation_id, active=True))
-    roles = load_roles(organisation_id)
-
-    # A rule marked "alone" exempts a team of one from approval. It lapses once a second person can propose or approve.
-    single_operator_rules = [rule for rule in rules if rule.required_approvers.get("alone")]
-    if single_operator_rules and not is_team_of_one(organisation_id):
-        rules = [rule for rule in rules if rule not in single_operator_rules]
-
-    return [_decide(rules, roles, situation, subject_policy) for situation, subject_policy in cases]
+    configuration = Configuration.load(organisation_id, [situation for situation, _ in cases])
+    return [_decide(configuration, situation, subject_policy) for situation, subject_policy in cases]
 
 
-def _decide(
-    rules: Sequence[Rule], roles: Sequence[RolePermissions], situation: Situation, subject_policy: SubjectPolicy | None
-) -> PolicyDecision:
+def _decide(configuration: Configuration, situation: Situation, subject_policy: SubjectPolicy | None) -> PolicyDecision:
     """Return the decision that satisfies every variant of the situation. No I/O."""
-    names_by_role = {role.slug: role.name for role in roles}
-    subject_rule = subject_policy.to_candidate() if subject_policy else None
-    selection = select_with_minimums(rules, roles, situation, subject_rule)
-    decision = build_policy_decision(situation, subject_policy, selection, names_by_role)
-    outcomes = [Outcome(situation, selection)] if selection else []
-    for other in situation.assessments:
-        variant = replace(
-            situation, severity=other.severity, impacts=situation.impacts - INCIDENT_IMPACTS | other.impacts
-        )
-        rule = subject_rule
-        if rule and other.playbook_approvers is not None:
-            rule = replace(rule, required_approvers=other.playbook_approvers)
-        if other_selection := select_with_minimums(rules, roles, variant, rule):
-            outcomes.append(Outcome(variant, other_selection, other.label))
-    return _add_outcomes(decision, outcomes, names_by_role)
-
-
-def _add_outcomes(
-    decision: PolicyDecision, outcomes: Sequence[Outcome], names_by_role: Mapping[str, str]
-) -> PolicyDecision:
-    """Add the approvers of further variants to the decision for the situation as it stands."""
+    names_by_role = {role.slug: role.name for role in configuration.roles}
+    outcomes = list_outcomes(configuration, situation, subject_policy.to_candidate() if subject_policy else None)
+    own_selection = next((outcome.selection for outcome in outcomes if not outcome.cause), None)
     considered = {rule.rule_id or rule.name: rule for outcome in outcomes for rule in outcome.selection.considered}
-    decision = replace(decision, considered=tuple(considered.values()))
     combination = combine(outcomes)
     contributors = [outcome for outcome, _ in combination.contributions]
     if not any(outcome.cause for outcome in contributors):
-        return decision
-    first, *others = [
-        build_policy_decision(outcome.situation, decision.subject_policy, outcome.selection, names_by_role)
-        for outcome in contributors
-    ]
-    elevated_permissions = [other.situation.elevated_permission for other in (decision, *others)]
+        decision = build_policy_decision(situation, subject_policy, own_selection, names_by_role)
+        return replace(decision, considered=tuple(considered.values()))
+
+    decision = build_policy_decision(situation, subject_policy, contributors[0].selection, names_by_role)
+    elevated_permissions = (outcome.situation.elevated_permission for outcome in contributors)
     return replace(
-        first,
+        decision,
         required_approvers=_normalise_requirement(combination.requirement),
-        required_permission=next(filter(None, elevated_permissions), first.required_permission),
+        required_permission=next(filter(None, elevated_permissions), decision.required_permission),
+        name=COMBINED_POLICY_NAME if contributors[0].cause else decision.name,  # the rule may be hidden from the reader
         explanation=explain_combination(combination, names_by_role),
-        situation=decision.situation,
-        considered=decision.considered,
+        considered=tuple(considered.values()),
+        awaits_review=any(outcome.cause == UNREVIEWED_CAUSE for outcome in contributors),
     )
 
 

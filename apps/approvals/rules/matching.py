@@ -15,6 +15,7 @@ from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, PROC
 
 PRODUCTION = ENVIRONMENT_KINDS[0]
 NON_PRODUCTION_KINDS = frozenset(ENVIRONMENT_KINDS[1:])  # any other kind is treated as production
+ANY_ROLE = ""  # a `ChangeTarget` that stands for all of an environment's connections
 
 
 def is_production(kind: str) -> bool:
@@ -113,6 +114,7 @@ class Situation:
     assessments: tuple[Assessment, ...] = ()
     targets: tuple[ChangeTarget, ...] = ()
     revision_hash: str = ""
+    is_production_presumed: bool = False  # only because a connection is not in the baseline; never stored
 
     @property
     def elevated_permission(self) -> str:
@@ -120,7 +122,7 @@ class Situation:
 
         The permission to approve a restore also covers any other destruction that it involves.
         """
-        if not any(scope.kind == PRODUCTION for scope in self.scopes):
+        if self.is_production_presumed or not any(scope.kind == PRODUCTION for scope in self.scopes):
             return ""
         if RESTORE in self.impacts:
             return APPROVE_RESTORES
@@ -180,7 +182,7 @@ def rule_matches(rule: Rule, situation: Situation) -> bool:
     if rule.impacts and situation.impacts.isdisjoint(rule.impacts):
         return False
     has_scope_condition = rule.environment_kinds or rule.service_id or rule.environment_id
-    return not has_scope_condition or any(_matches_scope(rule, scope) for scope in situation.scopes)
+    return not has_scope_condition or any(matches_scope(rule, scope) for scope in situation.scopes)
 
 
 def to_candidate(rule: Rule, situation: Situation) -> RuleCandidate:
@@ -211,7 +213,8 @@ def _condition_allows(condition: list[str], value: str) -> bool:
     return not condition or value in condition
 
 
-def _matches_scope(rule: Rule, scope: EnvironmentScope) -> bool:
+def matches_scope(rule: Rule, scope: EnvironmentScope) -> bool:
+    """Return whether the rule's service, environment and environment kinds allow the scope."""
     if rule.service_id and str(rule.service_id) != scope.service:
         return False
     if rule.environment_id and str(rule.environment_id) != scope.environment:

@@ -41,20 +41,30 @@ def list_recent_removals(organisation_id: UUID, permission: str = APPROVE) -> li
     return [event for event in recent_events.order_by("-pk") if _removes_permission(event, permission)]
 
 
+def find_recent_removal(by: Person) -> Event | None:
+    """Return the latest event within the cooldown in which someone other than `by` stopped being an approver."""
+    return next((event for event in list_recent_removals(by.organisation_id) if event.subject_id != str(by.pk)), None)
+
+
 def enforce_removal_cooldown(by: Person) -> None:
     """Raise ApplicationError if another approver was removed recently.
 
     A sole approver may make sensitive changes alone, so this stops a user from removing the others first.
     """
-    for event in list_recent_removals(by.organisation_id):
-        if event.subject_id != str(by.pk):
-            cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
-            raise ApplicationError(
-                f"Another approver was recently removed: {event.text} Nothing was changed. Reactivate a "
-                "deactivated approver, ask the portal operator to add one with “rollback-portal person create”, "
-                f"or wait until {cooldown_end} to make this change without approval.",
-                code="others_removed",
-            )
+    if event := find_recent_removal(by):
+        cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
+        raise ApplicationError(
+            f"Another approver was recently removed: {event.text} Nothing was changed. Reactivate a "
+            "deactivated approver, ask the portal operator to add one with “rollback-portal person create”, "
+            f"or wait until {cooldown_end} to make this change without approval.",
+            code="others_removed",
+        )
+
+
+def works_alone(by: Person) -> bool:
+    """Return whether no other user can propose or approve changes, and none could propose within the cooldown."""
+    has_colleague = get_participants(by.organisation_id).exclude(pk=by.pk).exists()
+    return not has_colleague and _find_colleague_removal(by.organisation_id, [by], PROPOSE) is None
 
 
 def require_team_of_one(by: Person) -> None:

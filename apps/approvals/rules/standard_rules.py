@@ -8,6 +8,8 @@ from uuid import UUID
 
 from django.db import transaction
 
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Role
 from apps.approvals import events
 from apps.approvals.models import Rule
@@ -68,6 +70,7 @@ def _create_default_rule(
 ) -> Rule:
     rule = Rule.objects.create(organisation=organisation, **clean_rule(organisation.pk, rule_input, names_by_role))
     record_event(events.DEFAULT_RULE_CREATED, rule, by=SYSTEM, name=rule.name, says=describe_rule(rule, names_by_role))
+    record_change(organisation.pk, SYSTEM, Selector(EntryKind.RULE, rule.pk))
     return rule
 
 

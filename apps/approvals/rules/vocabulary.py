@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+START_KIND = "rollback.start"
 REQUEST_KINDS: dict[str, str] = {
-    "rollback.start": "Start a rollback",
+    START_KIND: "Start a rollback",
     "rollback.step": "Start a rollback step",
     "rollback.skip": "Skip a step",
     "rollback.adopt": "Mark a step as done",

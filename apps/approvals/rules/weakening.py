@@ -1,7 +1,8 @@
 """Detects whether a rule change leads to fewer or different approvers. No I/O.
 
 The rule sets before and after are compared in every situation that their conditions can distinguish. This catches
-retiring or narrowing a rule, including one that outranks a waiver (a rule that requires no approval).
+retiring or narrowing a rule, including one that outranks a waiver (a rule that requires no approval). The
+result only decides whether the edit waits for approval. One that is missed stays out of the baseline.
 """
 
 from __future__ import annotations
@@ -42,15 +43,11 @@ class RuleOutcome(NamedTuple):
 
 
 def list_weakenings(
-    rules_before: Sequence[Rule],
-    rules_after: Sequence[Rule],
-    roles: Sequence[Role],
-    *,
-    reviewed_rules: Sequence[Rule] | None = None,
+    rules_before: Sequence[Rule], rules_after: Sequence[Rule], changed_rules: Sequence[Rule], roles: Sequence[Role]
 ) -> list[Weakening]:
     """Return examples of the requests that need weaker approval under `rules_after` than before.
 
-    `reviewed_rules` is the result that an approver agreed to. A request that is no weaker than that is left out.
+    `changed_rules` are the old and new versions of the rule that differs.
     """
     # Without a rule, a production rollback needs one vote from any role that may approve.
     default_requirement: ApprovalRequirement = {
@@ -58,13 +55,11 @@ def list_weakenings(
         "needed": 1,
     }
     both_versions = [*rules_before, *rules_after]
-    changed_rules = [rule for rule in both_versions if not _is_unchanged(rule, both_versions)]
-    rule_sets = [rules_after, rules_before] if reviewed_rules is None else [rules_after, rules_before, reviewed_rules]
 
     weakenings = []
     checked_keys = set()
-    for situation in _iter_situations([*both_versions, *(reviewed_rules or [])], changed_rules):
-        matches = [[rule for rule in rules if rule_matches(rule, situation)] for rules in rule_sets]
+    for situation in _iter_situations(both_versions, changed_rules):
+        matches = [[rule for rule in rules if rule_matches(rule, situation)] for rules in (rules_after, rules_before)]
         # The required approvers depend only on these values, so each combination is compared once.
         matching_ids = tuple(tuple(rule.pk for rule in rules) for rules in matches)
         outcome_key = (matching_ids, _is_production_start(situation), situation.impacts)
@@ -72,8 +67,8 @@ def list_weakenings(
             continue
         checked_keys.add(outcome_key)
 
-        outcome_after, *accepted_outcomes = [_get_outcome(rules, situation, default_requirement) for rules in matches]
-        if all(outcome_after.is_weaker_than(outcome) for outcome in accepted_outcomes):
+        outcome_after, outcome_before = [_get_outcome(rules, situation, default_requirement) for rules in matches]
+        if outcome_after.is_weaker_than(outcome_before):
             weakenings.append(Weakening(situation, outcome_after.is_waived))
     return weakenings
 
@@ -136,22 +131,3 @@ def _list_scopes(rules: Iterable[Rule]) -> list[EnvironmentScope]:
         EnvironmentScope(environment, service, kind)
         for (environment, service), kind in product(sorted(id_pairs), sorted(kinds))
     ]
-
-
-def _is_unchanged(rule: Rule, rules_before_and_after: Sequence[Rule]) -> bool:
-    """Return whether the rule exists both before and after the change, with the same definition."""
-    fingerprints = [_get_fingerprint(version) for version in rules_before_and_after if version.pk == rule.pk]
-    return len(fingerprints) == 2 and fingerprints[0] == fingerprints[1]
-
-
-def _get_fingerprint(rule: Rule) -> tuple[object, ...]:
-    """Return all fields of a rule that affect decisions, for detecting changes."""
-    conditions = (rule.kinds, rule.severities, rule.procedures, rule.environment_kinds, rule.impacts)
-    return (
-        str(rule.pk),
-        rule.name,
-        *map(tuple, conditions),
-        str(rule.service_id),
-        str(rule.environment_id),
-        repr(rule.required_approvers),
-    )

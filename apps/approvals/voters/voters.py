@@ -8,8 +8,9 @@ from datetime import datetime
 from functools import cached_property
 from typing import NamedTuple
 
-from django.db.models import Q, QuerySet
+from django.db.models import BooleanField, Exists, Func, OuterRef, Q, QuerySet, Value
 from django.db.models.expressions import RawSQL
+from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot
@@ -23,6 +24,13 @@ SELECT p.other FROM possible_duplicate_accounts(%s) p
 """
 
 
+class IsPermissionApproved(Func):
+    """Whether the baseline has a role assignment and the role's permission. Takes their ID, code and scope ID."""
+
+    function = "is_permission_approved"
+    output_field = BooleanField()
+
+
 class SlotAssignment(NamedTuple):
     """An open approver slot, the role in which a voter would fill it, and whether they act as a substitute."""
 
@@ -33,7 +41,7 @@ class SlotAssignment(NamedTuple):
 
 @dataclass
 class Voter:
-    """A person together with the permissions that each of their roles has in any scope."""
+    """A person with the permissions that each of their roles has in any scope, both live and in the baseline."""
 
     person: Person
     role_slugs: frozenset[str]
@@ -98,9 +106,11 @@ def load_voter(person: Person) -> Voter:
     is_active = person.active and person.user is not None and person.user.is_active
     if not is_active:
         return InactiveVoter(person, role_slugs=frozenset(), grants=frozenset())
-    rows = list(RoleAssignment.objects.filter(person=person).values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP))
-    role_slugs = frozenset(role for role, _permission, _scope_id in rows)
-    grants = frozenset((role, permission, scope_id) for role, permission, scope_id in rows if permission is not None)
+    assignments = RoleAssignment.objects.filter(person=person)
+    is_approved = IsPermissionApproved("pk", PERMISSION_LOOKUP, SCOPE_LOOKUP)
+    rows = list(assignments.values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP, is_approved))
+    role_slugs = frozenset(role for role, *_ in rows)
+    grants = frozenset((role, code, scope_id) for role, code, scope_id, approved in rows if code and approved)
     return Voter(person, role_slugs, grants)
 
 
@@ -112,11 +122,18 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
 
 def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request."""
+    permission = approval_request.required_permission
+    approved_grants = GroupObjectPermission.objects.filter(
+        IsPermissionApproved(OuterRef("pk"), Value(permission), "object_pk"),
+        group=OuterRef("role__group"),
+        permission__codename=permission,
+        object_pk__in=get_scope_ids(approval_request),
+    )
     assignments = RoleAssignment.objects.filter(
+        Exists(approved_grants),
         organisation_id=approval_request.organisation_id,
         person__active=True,
         person__user__is_active=True,
-        role__in=get_roles_with_permission(approval_request),
     )
     # If a single vote is enough, also exclude accounts that may belong to the requester. The SQL checks the vote count.
     requester_duplicates = RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL

@@ -6,6 +6,7 @@ many spellings to recognise them all, so sharing an ambient credential with prod
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -13,7 +14,8 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Subquery
 
-from apps.approvals.rules.matching import is_production
+from apps.approvals.baseline.entries import list_rule_versions
+from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.history_models import ProductionAccount
@@ -146,6 +148,29 @@ def find_production_use(production_uses: Sequence[AccountUse], connection: Conne
             if any_account_matches([credential], use.ambient_credentials):
                 return replace(use, shared_credential=credential.kind)
     return None
+
+
+def list_reached_environments(environment: Environment) -> dict[str, list[EnvironmentScope]]:
+    """Map the environment's roles to the other production environments whose accounts they act on, for rule matching.
+
+    Hundreds of environments can share an account, so those without a rule of their own are left out, except for one
+    that stands for production as a whole if this environment is not production.
+    """
+    rules = list_rule_versions(environment.organisation_id)
+    named_ids = {str(pk) for rule in rules for pk in (rule.service_id, rule.environment_id) if pk}
+    if environment.is_production and not named_ids:
+        return {}
+    candidates: dict[Environment | None, list[AccountUse]] = defaultdict(list)  # None: those without a rule
+    for use in list_account_uses(environment.organisation_id):
+        has_rule = not named_ids.isdisjoint([str(use.environment.pk), str(use.environment.service_id)])
+        if use.in_production and use.environment != environment and (has_rule or not environment.is_production):
+            candidates[use.environment if has_rule else None].append(use)
+    reached = {}
+    for link in environment.connections.select_related("connection__runner").order_by("pk"):
+        matches = [find_production_use(uses, link.connection) for uses in candidates.values()]
+        others = dict.fromkeys(use.environment for use in matches if use)
+        reached[link.role] = [replace(EnvironmentScope.from_environment(other), kind=PRODUCTION) for other in others]
+    return reached
 
 
 def reaches_production(environment: Environment) -> bool:

@@ -14,6 +14,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
 from apps.deployments.production.account_history import AFFECTED_PERMISSIONS
 from apps.deployments.production.account_usage import AccountUse, find_production_use, list_production_uses
+from apps.providers.connections.changes import select_uses
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 
@@ -83,6 +84,7 @@ def _build_approval_request(connection: Connection, shared_use: AccountUse) -> S
         AFFECTED_PERMISSIONS,
         detail=f"It shares production's {shared_use.shared_credential}. Approve only if this target is not production, "
         f"however it is spelled: {target}",
+        depends_on=select_uses(connection),
     )
 
 

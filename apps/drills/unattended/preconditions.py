@@ -5,8 +5,6 @@ The messages are stored on the drill, so they name no other environment.
 
 from __future__ import annotations
 
-from django.db import connection
-
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.requests.pre_approvals import find_ineligible_approvers
@@ -31,13 +29,6 @@ from apps.rollbacks.states import FINAL_STATES
 
 SEVERITY = Severity.P3
 APPROVER_KEYS = ("all_of", "any_of", "needed", "right")
-
-
-def fetch_configuration_hash(environment: Environment) -> str:
-    """Return a hash of what decides where a run in the environment acts: its name, kind, URL and connections."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT environment_configuration_hash(%s)", [environment.pk])
-        return str(cursor.fetchone()[0])
 
 
 def get_production_blocker(definition: Definition, environment: Environment) -> str:
@@ -106,7 +97,7 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
         return "The environment is archived."
     if reason := get_production_blocker(get_definition(pre_approval.revision), environment):
         return reason
-    if fetch_configuration_hash(environment) != pre_approval.configuration_hash:
+    if pre_approvals.fetch_configuration_hash(environment) != pre_approval.configuration_hash:
         return "The environment or one of its connections changed after the pre-approval was requested."
     if not all(may(schedule.owner, permission, environment) for permission in (DECLARE, PROPOSE)):
         return f"{schedule.owner.name} may no longer start drills in this environment."

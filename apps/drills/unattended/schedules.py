@@ -104,7 +104,7 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
         every_minutes=terms.min_interval_minutes,
         starts_at=terms.starts_at,
         until=terms.get_expiry(now),
-        configuration_hash=preconditions.fetch_configuration_hash(environment),
+        configuration_hash=pre_approvals.fetch_configuration_hash(environment),
     )
     # The votes apply to exactly this `content`: the playbook revision, the environment's configuration and the timing.
     pre_approval.approval_request = approval_requests.request_approval(

@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from uuid import UUID
 
+from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.core.hooks import RequiredHook
 from apps.providers.models import Connection
 
@@ -38,3 +39,9 @@ def track_change(connection: Connection) -> AbstractContextManager[None]:
 def collect_remarks(organisation_id: UUID) -> dict[UUID, list[str]]:
     """Return the warnings about connections that share an account with production, by connection ID."""
     return _tracker.get().collect_remarks(organisation_id)
+
+
+def select_uses(connection: Connection) -> list[Selector]:
+    """Select the baseline entries that record the connection's destination: one for each use by an environment."""
+    uses = connection.uses.order_by("pk").values_list("environment_id", "role")
+    return [Selector(EntryKind.CONNECTION, environment_id, role) for environment_id, role in uses]

@@ -26,6 +26,7 @@ from apps.accounts.permission_codes import APPROVE
 from apps.core.exceptions import ApplicationError
 from apps.providers import events, permissions
 from apps.providers.connections import destinations
+from apps.providers.connections.changes import select_uses
 from apps.providers.connections.credentials import get_withheld_reason, read_credentials, read_credentials_or_empty
 from apps.providers.connections.destinations import Destination
 from apps.providers.encryption import DecryptionError, EncryptionKeysError
@@ -199,6 +200,7 @@ def _build_change(connection: Connection, credentials: Mapping[str, object]) -> 
         arguments={"connection": str(connection.pk), "destination": destination.as_json()},
         affected_permissions=frozenset({APPROVE}),
         detail="; ".join(lines),
+        depends_on=select_uses(connection),
     )
 
 

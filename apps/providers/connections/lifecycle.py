@@ -15,11 +15,12 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from apps.accounts.actors import Actor, Principal
+from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions
 from apps.providers.connections import checking, credential_release, destinations, validate
-from apps.providers.connections.changes import track_change
+from apps.providers.connections.changes import select_uses, track_change
 from apps.providers.connections.config_files import import_config_file
 from apps.providers.connections.credentials import (
     EncryptionKeysError,
@@ -169,6 +170,8 @@ def update(
             connection = _store_credentials(connection, by, credentials, retained_names=())
         elif destinations.get_current(connection, credentials={}) != old_destination:
             credential_release.handle_move(connection, by=by)  # withholds the secrets until a second user approves
+    if is_retargeted:
+        record_change(connection.organisation_id, by, *select_uses(connection))
     return connection
 
 
@@ -218,6 +221,7 @@ def mark_runner_replaced(runner: Runner, *, by: Actor) -> None:
             locked_connection = Connection.objects.select_for_update().get(pk=connection.pk)
             _save_change(locked_connection, by, f"enrolled its runner “{runner}”", is_retargeted=True)
             credential_release.handle_enrolment(locked_connection, by=by)
+        record_change(connection.organisation_id, by, *select_uses(connection))
 
 
 @transaction.atomic

@@ -12,7 +12,8 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import ApprovalRequest, Rule
+from apps.approvals.baseline.entries import list_rule_versions
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
@@ -25,6 +26,7 @@ from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
+from apps.deployments.production.account_usage import list_reached_environments
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import (
     build_playbook_rule,
@@ -45,7 +47,12 @@ from apps.rollbacks.planning.applicable_steps import (
 from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
-from apps.rollbacks.planning.production_reach import get_production_roles, has_changing_step, would_change
+from apps.rollbacks.planning.production_reach import (
+    get_production_roles,
+    has_changing_step,
+    predict_targets,
+    would_change,
+)
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 
@@ -143,6 +150,7 @@ def predict_start_policies(
     assessments = list_assessments(
         incident, environment, requester_id or incident.declared_by_id, reaches_production=bool(production_roles)
     )
+    reached = list_reached_environments(environment)
     cases = []
     for candidate in candidates:
         facts = build_condition_facts(incident, environment.rollback_source(), candidate.inputs, reverted=reverted)
@@ -159,6 +167,7 @@ def predict_start_policies(
             impacts=incident.impacts | playbook_impacts | release_impacts,
             changes_production=in_production,
             assessments=add_playbook_approvers(assessments, definition),
+            targets=predict_targets(definition, catalogue, reached),
         )
         playbook_rule = build_playbook_rule(definition, candidate.revision, incident.approval_severity)
         cases.append((situation, playbook_rule))
@@ -276,8 +285,7 @@ def predict_step_policies(incident: Incident, definition: Definition) -> dict[in
 
 
 def _get_step_rule_ids(environment: Environment) -> set[str]:
-    rules = Rule.objects.filter(organisation_id=environment.organisation_id, active=True, kinds__contains=[STEP_KIND])
-    return {str(pk) for pk in rules.values_list("pk", flat=True)}
+    return {str(rule.pk) for rule in list_rule_versions(environment.organisation_id) if STEP_KIND in rule.kinds}
 
 
 def build_unsaved_request(environment: Environment, requester: Person, permission_code: str) -> ApprovalRequest:

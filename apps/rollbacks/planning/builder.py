@@ -40,6 +40,7 @@ from apps.rollbacks.planning.production_reach import (
     explain_production_impact,
     get_production_roles,
     has_changing_step,
+    list_plan_targets,
     reject_drill_playbook,
 )
 from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations, observe_all
@@ -330,6 +331,8 @@ def _evaluate_start_policy(
         impacts=incident.impacts | get_step_impacts(steps, losses),
         changes_production=needs_two_person_rule,
         assessments=add_playbook_approvers(assessments, definition),
+        targets=list_plan_targets(proposal_input.environment, steps),
+        revision_hash=proposal_input.revision.content_hash,
     )
     default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.approval_severity)
     if proposal_input.automatic:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 
-from apps.approvals.rules.matching import is_production
+from apps.approvals.rules.matching import ChangeTarget, EnvironmentScope, is_production
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError
 from apps.deployments.connection_roles import NOTIFICATION_ROLES, ROLES
 from apps.deployments.models import Environment
-from apps.deployments.production.account_usage import AccountUse, get_roles_reaching_production
+from apps.deployments.production.account_usage import (
+    AccountUse,
+    get_roles_reaching_production,
+    list_reached_environments,
+)
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -35,6 +39,25 @@ def has_changing_step(steps: Iterable[StepSpec], roles: frozenset[str]) -> bool:
         for step in steps
         if step["kind"] == "action"
     )
+
+
+def list_plan_targets(environment: Environment, steps: Iterable[StepSpec]) -> tuple[ChangeTarget, ...]:
+    """Return the connections through which the planned steps make changes."""
+    changing_steps = [step for step in steps if has_changing_step([step], frozenset(ROLES))]
+    connection_ids = {step["role"]: step["connection"]["id"] for step in changing_steps}
+    reached = list_reached_environments(environment) if connection_ids else {}
+    return tuple(
+        ChangeTarget(role, connection_id, tuple(reached.get(role, ())))
+        for role, connection_id in sorted(connection_ids.items())
+    )
+
+
+def predict_targets(
+    definition: Definition, catalogue: Catalogue, reached: Mapping[str, Sequence[EnvironmentScope]]
+) -> tuple[ChangeTarget, ...]:
+    """Like `list_plan_targets`, but for an unplanned playbook. `reached` is from `list_reached_environments`."""
+    roles = sorted({step.role for step in list_changing_steps(definition, catalogue)})
+    return tuple(ChangeTarget(role, reached=tuple(reached.get(role, ()))) for role in roles)
 
 
 def reject_drill_playbook(definition: Definition, environment: Environment) -> None:

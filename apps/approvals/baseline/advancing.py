@@ -1,0 +1,105 @@
+"""Advances the baseline: after an approval, or after a change by the server's operator or a user who works alone.
+
+Any other change stays out of the baseline until it is reviewed. Postgres checks the same conditions (`check_baseline`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from uuid import UUID
+
+from django.db import connection
+
+from apps.accounts.actors import Actor
+from apps.accounts.baseline_entries import EntryKind, Selector
+from apps.accounts.models import Person
+from apps.approvals.baseline.entries import Entry, build_rule, load_changes, load_entries
+from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
+from apps.approvals.rules.descriptions import requires_approval
+from apps.approvals.rules.removed_approvers import find_recent_removal, works_alone
+from apps.timeline.audit_log import SYSTEM
+
+_approved_changes: ContextVar[list[Entry] | None] = ContextVar("approved_changes", default=None)
+
+
+def record_change(organisation_id: UUID, by: Actor, selectors: Sequence[Selector]) -> None:
+    """Implement `dual_control.record_change`."""
+    if (approved_changes := _approved_changes.get()) is not None:
+        approved_changes += load_changes(organisation_id, selectors)
+    elif by is SYSTEM:
+        advance(organisation_id, load_changes(organisation_id, selectors), BaselineAuthority.OPERATOR)
+    elif isinstance(by, Person) and not _has_other_approver(by) and find_recent_removal(by) is None:
+        changes = load_changes(organisation_id, selectors)
+        if any(map(_extends_waivers, changes)) and not works_alone(by):
+            changes = [change for change in changes if not _extends_waivers(change)]
+        advance(organisation_id, changes, BaselineAuthority.SOLE_APPROVER, person=by)
+
+
+def _extends_waivers(change: Entry) -> bool:
+    """Return whether the change can let a run start without a vote. Only a team of one may do that alone."""
+    if change.kind == EntryKind.RULE:
+        return change.live is not None and not requires_approval(build_rule(change.subject_id, change.live))
+    return change.kind in (EntryKind.CONNECTION, EntryKind.PLAYBOOK)
+
+
+@contextmanager
+def record_approved_changes(approval_request: ApprovalRequest, listed: Sequence[Entry] = ()) -> Iterator[None]:
+    """Wrap the action of a granted request. The baseline gains what the action changes, and the `listed` changes.
+
+    `listed` are the earlier changes that the request showed. One is left out if the baseline has moved past it.
+    Nothing is added unless a voter can approve rollbacks under the baseline, which a playbook's reviewer may not.
+    """
+    organisation_id = approval_request.organisation_id
+    changes: list[Entry] = []
+    token = _approved_changes.set(changes)
+    try:
+        yield
+    finally:
+        _approved_changes.reset(token)
+    if not (listed or changes) or not _has_eligible_vote(approval_request):
+        return
+    _execute("SELECT lock_baseline(%s)", organisation_id)
+    current = load_entries(organisation_id, [entry.selector for entry in listed])
+    approved = {entry.selector: entry.approved for entry in current}
+    applicable = [entry for entry in listed if approved.get(entry.selector) == entry.approved]
+    advance(organisation_id, [*applicable, *changes], BaselineAuthority.APPROVAL, approval_request=approval_request)
+
+
+def advance(
+    organisation_id: UUID,
+    changes: Sequence[Entry],
+    authority: BaselineAuthority,
+    *,
+    person: Person | None = None,
+    approval_request: ApprovalRequest | None = None,
+) -> None:
+    """Store the next baseline, in which the entries have their live content. Of two versions, the later one counts."""
+    latest_changes = {change.selector: change for change in changes}.values()
+    if not latest_changes:
+        return
+    Baseline.objects.create(
+        organisation_id=organisation_id,
+        changes=[
+            {"kind": change.kind, "subject_id": str(change.subject_id), "part": change.part, "content": change.live}
+            for change in latest_changes
+        ],
+        authority=authority,
+        person=person,
+        approval_request=approval_request,
+    )
+
+
+def _has_other_approver(person: Person) -> bool:
+    return _execute("SELECT has_other_baseline_approver(%s, %s)", person.organisation_id, person.pk)
+
+
+def _has_eligible_vote(approval_request: ApprovalRequest) -> bool:
+    return _execute("SELECT has_baseline_vote(%s, %s)", approval_request.organisation_id, approval_request.pk)
+
+
+def _execute(sql: str, *ids: UUID) -> bool:
+    with connection.cursor() as cursor:
+        cursor.execute(sql, ids)
+        return bool(cursor.fetchone()[0])

@@ -1,0 +1,106 @@
+"""Lists the changes that have no effect on approvals until they are reviewed, and the waivers that no one reviewed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from uuid import UUID
+
+from apps.accounts.baseline_entries import HOLDER_KINDS, EntryKind, Selector, select_environment
+from apps.accounts.grants import get_role_permissions
+from apps.accounts.models import Role
+from apps.accounts.permission_codes import APPROVAL_PERMISSIONS, APPROVE, APPROVE_RESTORES
+from apps.approvals.baseline.entries import Entry, build_rule, load_changes, load_entries
+from apps.approvals.models import BaselineAuthority, BaselineEntry, ControlChange, Rule
+from apps.approvals.rules.descriptions import requires_approval
+from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production, matches_scope
+from apps.approvals.rules.scopes import list_environments
+from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS, START_KIND
+from apps.approvals.states import ApprovalState
+
+
+def list_unreviewed_changes(organisation_id: UUID) -> list[Entry]:
+    """Return the changes that await review. Those that only take something away are already in effect."""
+    changes = load_changes(organisation_id)
+    permissions_by_role = _load_role_permissions(organisation_id, changes)
+    waivers = [rule for rule in Rule.objects.filter(organisation_id=organisation_id, active=True) if is_waiver(rule)]
+
+    def matters(change: Entry) -> bool:
+        if change.kind == EntryKind.RULE:
+            return True
+        if change.live is None:
+            return False
+        if change.kind == EntryKind.ROLE:
+            return bool(APPROVAL_PERMISSIONS.intersection(change.live).difference(change.approved or ()))
+        if change.kind in HOLDER_KINDS:
+            return bool(APPROVAL_PERMISSIONS & permissions_by_role[change.subject_id])
+        if change.kind == EntryKind.PLAYBOOK:
+            return any(_may_cover_playbook(waiver, change.part) for waiver in waivers)
+        return True
+
+    return [change for change in changes if matters(change)]
+
+
+def list_unconfirmed_waivers(organisation_id: UUID) -> list[Entry]:
+    """Return the waivers in force that one user made alone, in a team of one or before the first baseline."""
+    made_alone = BaselineEntry.objects.filter(
+        organisation_id=organisation_id,
+        kind=EntryKind.RULE,
+        baseline__authority__in=[BaselineAuthority.UPGRADE, BaselineAuthority.SOLE_APPROVER],
+    )
+    selectors = [Selector(EntryKind.RULE, rule_id) for rule_id in made_alone.values_list("subject_id", flat=True)]
+    granted = ControlChange.objects.filter(
+        organisation_id=organisation_id, approval_request__state=ApprovalState.GRANTED
+    )
+    return [
+        entry
+        for entry in load_entries(organisation_id, selectors)
+        if not entry.is_changed
+        and is_waiver(build_rule(entry.subject_id, entry.live))
+        and not granted.filter(arguments__fields=entry.live).exists()
+    ]
+
+
+def is_waiver(rule: Rule) -> bool:
+    """Return whether the rule requires no approval. Self-approval is not a waiver: it lapses by itself."""
+    return not requires_approval(rule) and not rule.required_approvers.get("alone")
+
+
+def select_waived(waiver: Rule) -> list[Selector]:
+    """Select the environments, connections and playbooks whose runs the waiver would let start without approval."""
+    if waiver.kinds and START_KIND not in waiver.kinds:
+        return []
+    selectors = []
+    for environment in list_environments(waiver.organisation_id):
+        if matches_scope(waiver, EnvironmentScope.from_environment(environment)):
+            selectors += select_environment(environment.pk)
+    if waiver.procedures:
+        return [*selectors, *(Selector(EntryKind.PLAYBOOK, part=slug) for slug in waiver.procedures)]
+    return [*selectors, Selector(EntryKind.PLAYBOOK)] if _may_cover_playbook(waiver, "") else selectors
+
+
+def _may_cover_playbook(waiver: Rule, slug: str) -> bool:
+    """Return whether the waiver depends on the playbook's revision: it names the playbook, or applies in production."""
+    if waiver.kinds and START_KIND not in waiver.kinds:
+        return False
+    if waiver.procedures:
+        return slug in waiver.procedures
+    kinds = [waiver.environment.kind] if waiver.environment else waiver.environment_kinds or [PRODUCTION]
+    return any(map(is_production, kinds))
+
+
+def get_affected_permissions(organisation_id: UUID, changes: Sequence[Entry]) -> frozenset[str]:
+    """Return the approval permissions that the changes grant, or whose protection they may weaken."""
+    permissions = {APPROVE}.union(*_load_role_permissions(organisation_id, changes).values())
+    for change in changes:
+        if change.approved is None or not change.is_changed:
+            continue
+        guarded_restores = change.kind == EntryKind.RULE and PROCEDURE_IMPACTS.intersection(change.approved["impacts"])
+        if guarded_restores or (change.kind == EntryKind.ENVIRONMENT and is_production(change.approved)):
+            permissions.add(APPROVE_RESTORES)
+    return APPROVAL_PERMISSIONS & permissions
+
+
+def _load_role_permissions(organisation_id: UUID, changes: Iterable[Entry]) -> dict[UUID, set[str]]:
+    role_ids = {change.subject_id for change in changes if change.kind in (EntryKind.ROLE, *HOLDER_KINDS)}
+    roles = Role.objects.filter(organisation_id=organisation_id, pk__in=role_ids).prefetch_related("grants")
+    return {role.pk: get_role_permissions(role) for role in roles}

@@ -1,0 +1,82 @@
+"""Loads the live and approved configuration that rule evaluation needs, and compares a request with it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from uuid import UUID
+
+from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
+from apps.accounts.permissions import RolePermissions, load_roles
+from apps.approvals.baseline.entries import Entry, build_rule, load_entries
+from apps.approvals.models import Rule
+from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentScope, Situation
+from apps.approvals.rules.removed_approvers import is_team_of_one
+from apps.approvals.rules.vocabulary import START_KIND
+
+
+@dataclass(frozen=True)
+class Configuration:
+    """An organisation's rules and roles, and the baseline entries of the environments and playbooks in question."""
+
+    organisation_id: UUID
+    entries: Sequence[Entry]
+    roles: Sequence[RolePermissions]
+
+    @classmethod
+    def load(cls, organisation_id: UUID, situations: Iterable[Situation]) -> Configuration:
+        """Load what evaluating the situations needs. Two queries."""
+        selectors = [Selector(EntryKind.RULE)]
+        for situation in situations:
+            if situation.kind == START_KIND and situation.procedure:
+                selectors.append(Selector(EntryKind.PLAYBOOK, part=situation.procedure))
+            for scope in situation.scopes:
+                selectors += select_environment(UUID(scope.environment))
+        return cls(organisation_id, load_entries(organisation_id, selectors), load_roles(organisation_id))
+
+    @cached_property
+    def live_rules(self) -> list[Rule]:
+        rules = [build_rule(entry.subject_id, entry.live) for entry in self._filter(EntryKind.RULE) if entry.live]
+        # A rule marked "alone" exempts a team of one. It lapses once a second person can propose or approve.
+        other_rules = [rule for rule in rules if not rule.required_approvers.get("alone")]
+        is_exempt = len(other_rules) < len(rules) and is_team_of_one(self.organisation_id)
+        return sorted(rules if is_exempt else other_rules, key=lambda rule: rule.name)
+
+    @cached_property
+    def approved_rules(self) -> list[Rule]:
+        entries = [entry for entry in self._filter(EntryKind.RULE) if entry.approved]
+        rules = [build_rule(entry.subject_id, entry.approved) for entry in entries]
+        return sorted((rule for rule in rules if not rule.required_approvers.get("alone")), key=lambda rule: rule.name)
+
+    @cached_property
+    def has_rule_changes(self) -> bool:
+        return any(entry.is_changed for entry in self._filter(EntryKind.RULE))
+
+    def get_environment(self, scope: EnvironmentScope) -> Entry | None:
+        return next(iter(self._filter(EntryKind.ENVIRONMENT, scope.environment)), None)
+
+    def is_target_approved(self, scope: EnvironmentScope, target: ChangeTarget) -> bool:
+        """Return whether the environment has this connection in the baseline, with its present destination."""
+        environment = self.get_environment(scope)
+        connections = [
+            entry
+            for entry in self._filter(EntryKind.CONNECTION, scope.environment)
+            if entry.live and target.role in (entry.part, ANY_ROLE)
+        ]
+        if target.connection_id and [entry.live["id"] for entry in connections] != [target.connection_id]:
+            return False
+        is_listed = environment is not None and environment.approved is not None
+        return all(is_listed and not entry.is_changed for entry in connections)
+
+    def is_revision_approved(self, situation: Situation) -> bool:
+        """Return whether the baseline has the playbook revision that would start, by default the published one."""
+        if situation.kind != START_KIND or not situation.procedure:
+            return True
+        entry = next((entry for entry in self._filter(EntryKind.PLAYBOOK) if entry.part == situation.procedure), None)
+        if entry is None:  # it has never been published
+            return not situation.revision_hash
+        return bool(entry.approved == (situation.revision_hash or entry.live))
+
+    def _filter(self, kind: EntryKind, subject_id: str = "") -> list[Entry]:
+        return [entry for entry in self.entries if entry.kind == kind and subject_id in ("", str(entry.subject_id))]
