@@ -15,6 +15,7 @@ from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
+from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
 
@@ -138,6 +139,7 @@ def test_permission_checks_use_constant_queries(
     # Cleo has the permissions in half of the environments, so 50 of the 100 targets are allowed.
     for environment in environments[:25]:
         Grant.objects.create(organisation=team, role=crew, permission_codes=permissions, environment=environment)
+        approve_configuration()
     grants.sync_permissions([crew])
     targets = [*environments, *(build_incident(environment) for environment in environments)]
     cleo = reload_person(cleo)

@@ -44,6 +44,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.api import api
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.visibility import create_shop_only_person, shop
+from tests.approvals.baseline import approve_configuration
 from tests.drills.factories import create_drill_schedule
 from tests.openapi import omit_deprecated
 from tests.providers.factories import ConnectionFactory
@@ -244,6 +245,7 @@ def create_approval_rows(scenario: Scenario, rollback: Any) -> dict[str, Any]:
     """Create an approval rule, a pending acknowledgement and a break-glass session."""
     common_fields = {"organisation": scenario.organisation}
     Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
     now, environment, approval_request = rollback.proposed_at, scenario.environment, rollback.approval_request
     marker = "For the portal alone"
     rows = {

@@ -15,6 +15,7 @@ from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
@@ -128,6 +129,7 @@ def test_substitutes_are_listed_but_do_not_close_gap(team: Any, production: Any,
     substitute = PersonFactory(organisation=team, name="Tom", roles=["technical-lead"])
     role = Role.objects.get(organisation=team, slug="client-success-lead")
     Substitute.objects.create(organisation=team, role=role, person=substitute)
+    approve_configuration()
     slot = get_preview(team, production, procedure="portal-rollback").slots[1]
     assert (list_names(slot.candidates), list_names(slot.substitutes)) == ([], ["Tom"])
     assert slot.gap == "This role has no members. Only a backup approver can approve, once the request is overdue."

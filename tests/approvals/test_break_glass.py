@@ -26,6 +26,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.approvals.support.counting import try_consume_votes
 from tests.deployments.factories import EnvironmentFactory
@@ -64,6 +65,7 @@ def update_break_glass(team: Any, row: BreakGlass, **changes: Any) -> None:
 def enabled_team(team: Any) -> Any:
     """A team with break-glass enabled."""
     Organisation.objects.filter(pk=team.organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
     team.organisation.refresh_from_db()
     return team
 
@@ -294,6 +296,7 @@ def test_concurrent_opens_create_one_session(enabled_team: Any) -> None:
 
 def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
     scenario.rae.organisation.refresh_from_db()
     rollback = scenario.propose()
     approval_request = rollback.approval_request

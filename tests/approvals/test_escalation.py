@@ -15,12 +15,14 @@ from apps.approvals.requests import expiry, lifecycle
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 
 
 def add_substitute(person: Any, slug: str, position: int = 1) -> None:
     """Make `person` a backup approver for the role with this slug."""
     role = Role.objects.get(organisation=person.organisation, slug=slug)
     Substitute.objects.create(organisation=person.organisation, role=role, person=person, position=position)
+    approve_configuration()
 
 
 def test_substitutes_are_fixed_at_request_time(team: Any) -> None:

@@ -23,6 +23,7 @@ from apps.approvals.rules.slots import expand_slots
 from apps.approvals.rules.standard_rules import PERSONAL_DATA_RULE, create_missing_rules
 from apps.approvals.rules.vocabulary import IMPACTS, REQUEST_KINDS
 from tests.accounts.factories import OrganisationFactory
+from tests.approvals.baseline import approve_configuration
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
@@ -171,7 +172,9 @@ def production(team: Any) -> Any:
 
 
 def create_rule(team: Any, name: str, **fields: Any) -> Rule:
-    return Rule.objects.create(organisation=team, name=name, **fields)
+    rule = Rule.objects.create(organisation=team, name=name, **fields)
+    approve_configuration()
+    return rule
 
 
 def get_slots(decision: PolicyDecision) -> list[list[str]]:

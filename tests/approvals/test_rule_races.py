@@ -17,6 +17,7 @@ from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.approvals.conftest import Team
 from tests.racing import RacePool
 
@@ -128,6 +129,7 @@ def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: Rac
 def no_default_rules(team: Team) -> None:
     """Retire the default rules, whose approvers would also take part in the comparison."""
     Rule.objects.filter(organisation=team.organisation).update(active=False)
+    approve_configuration()
 
 
 def create_default_equivalent(team: Team, name: str) -> Rule:

@@ -25,6 +25,7 @@ from apps.core.clock import database_now
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.counting import insert_vote, try_consume_votes
 
 
@@ -139,6 +140,7 @@ def scoped_approver(team: Any) -> Person:
     Grant.objects.create(
         organisation=team.organisation, role=role, environment=team.environment, permission_codes=["approve", "see"]
     )
+    approve_configuration()
     grants.sync_permissions([role])
     return PersonFactory(organisation=team.organisation, name="Lou", roles=["local"])
 
@@ -180,7 +182,9 @@ def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
 def add_substitute(person: Person, slug: str) -> Substitute:
     """Make `person` a backup approver for the role with this slug."""
     role = Role.objects.get(organisation=person.organisation, slug=slug)
-    return Substitute.objects.create(organisation=person.organisation, role=role, person=person)
+    substitute = Substitute.objects.create(organisation=person.organisation, role=role, person=person)
+    approve_configuration()
+    return substitute
 
 
 def test_substitute_vote_counts_only_after_due_time(team: Any) -> None:

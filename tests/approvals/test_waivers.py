@@ -12,13 +12,17 @@ from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment
 from apps.accounts.roles import changes, directory_groups
 from apps.approvals import single_operator
 from apps.approvals.ballot import Ballot
+from apps.approvals.baseline.unreviewed import list_unreviewed_changes
+from apps.approvals.control_changes import store_change
 from apps.approvals.models import ApprovalRequest, ControlChange, Rule
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.requests.lifecycle import cast_vote
-from apps.approvals.rule_lifecycle import apply_approved_change, change_rule, create_rule, retire_rule
+from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules import removed_approvers
 from apps.approvals.rules.approvers import list_approver_roles
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.vocabulary import REQUEST_KINDS
+from apps.deployments.models import Environment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -286,22 +290,22 @@ def test_approval_applies_the_reviewed_definition_after_another_edit(admin: Pers
     assert rule.required_approvers["all_of"] == []
 
 
-def test_approval_is_refused_if_it_would_now_expose_a_waiver(admin: Person, approver: Person) -> None:
+def predict_start(admin: Person) -> PolicyDecision:
+    return evaluate_policy(admin.organisation, kind="rollback.start", environment=Environment.objects.get())
+
+
+def test_approval_does_not_cover_a_later_retirement(admin: Person, approver: Person) -> None:
+    EnvironmentFactory(service=ServiceFactory(organisation=admin.organisation))
     strict_rule = add_rule(admin, STRICT_RULE)
     fallback_rule = add_rule(admin, build_default_equivalent(admin))
     add_rule(admin, WAIVER)
     retire_rule(strict_rule, by=admin)
-    stale_request = get_open_request()
     assert not retire_rule(fallback_rule, by=admin).active  # harmless while the strict rule applies
 
-    with raises_code("stale_plan"):
-        approve(stale_request, approver)
-    assert list_active_names() == ["Strict", "Waiver"]
-
-    cast_vote(stale_request, Ballot("reject", stale_request.content_hash), by=approver)
-    retire_rule(strict_rule, by=admin)
     approve(get_open_request(), approver)
+
     assert list_active_names() == ["Waiver"]
+    assert predict_start(admin).required_approvers["any_of"] == list_approver_roles(admin.organisation_id)
 
 
 def test_approved_retirement_does_not_remove_protection_moved_into_the_rule(admin: Person, approver: Person) -> None:
@@ -311,9 +315,11 @@ def test_approved_retirement_does_not_remove_protection_moved_into_the_rule(admi
     change_rule(staging_rule, by=admin, rule_input={**STRICT_RULE, "name": "Staging", "environment_kinds": []})
     assert not retire_rule(production_rule, by=admin).active
 
-    with raises_code("stale_plan"):
-        approve(get_open_request(), approver)
-    assert list_active_names() == ["Staging"]
+    approve(get_open_request(), approver)
+
+    EnvironmentFactory(service=ServiceFactory(organisation=admin.organisation))
+    assert list_active_names() == []
+    assert predict_start(admin).required_approvers["all_of"] == ["cto"]
 
 
 def test_pending_waivers_can_be_approved_in_turn(admin: Person, approver: Person) -> None:
@@ -327,9 +333,11 @@ def test_pending_waivers_can_be_approved_in_turn(admin: Person, approver: Person
 
 def test_request_from_an_earlier_version_is_applied(admin: Person, approver: Person) -> None:
     create_rule(admin.organisation, by=admin, rule_input=WAIVER)
-    arguments = ControlChange.objects.get().arguments
-    del arguments["rules_before"]
+    change = ControlChange.objects.get()
+    change.delete()
+    store_change(get_open_request(), change.action, {**change.arguments, "rules_before": {}})  # without a binding
 
-    apply_approved_change(admin, arguments)
+    approve(get_open_request(), approver)
 
     assert list_active_names() == ["Waiver"]
+    assert list_unreviewed_changes(admin.organisation_id) == []

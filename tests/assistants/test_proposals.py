@@ -24,6 +24,7 @@ from apps.webhooks.payloads import build_payload
 from rollback_portal.client.rollbacks import _format_requester
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.assistants.support.client import Assistant
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.errors import raises_code
@@ -60,6 +61,7 @@ def create_severity_rules(scenario):
             severities=[severity],
             required_approvers={"all_of": roles},
         )
+        approve_configuration()
 
 
 def assert_database_refuses(queryset, message, **changes):
@@ -90,6 +92,7 @@ def test_proposal_without_approvers_waits_for_its_owner(scenario, assistant):
         kinds=["rollback.start"],
         environment=scenario.environment,
     )
+    approve_configuration()
     scenario.publish(UNATTENDED_PLAYBOOK)
     rollback = propose(assistant, playbook="alone")
     assert rollback.state == "awaiting_approval"

@@ -22,6 +22,7 @@ from apps.incidents.lifecycle import take_command
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, TokenFactory
+from tests.approvals.baseline import approve_configuration
 from tests.communications.support.external_messages import cleo, rule
 from tests.db_triggers import triggers_disabled
 from tests.errors import raises_code
@@ -67,12 +68,14 @@ def test_update_is_published_immediately_without_rule(incident, ian) -> None:
 
 def test_rule_for_other_severity_does_not_apply(incident, ian, rule) -> None:
     Rule.objects.filter(pk=rule.pk).update(severities=["P3"])
+    approve_configuration()
     assert isinstance(post_update(incident, by=ian, audience="public", text=UPDATE_TEXT), Update)
 
 
 def test_author_cannot_approve_own_update(incident, ian, rule) -> None:
     role = Role.objects.get(organisation=incident.organisation, slug="client-success-lead")
     RoleAssignment.objects.create(organisation=incident.organisation, person=ian, role=role)
+    approve_configuration()
     with pytest.raises(ForbiddenError):
         cast_vote(submit_update(incident, ian), ian)
     assert not Update.objects.exists()
@@ -142,6 +145,7 @@ def test_update_form_shows_required_approvers(incident, ian, rule, browser_for) 
     submit_update(incident, ian)
     assert "1 update pending approval" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
     Rule.objects.update(active=False)
+    approve_configuration()
     assert "Updates are published immediately" in compact_html(
         browser_for(ian).get(f"/incidents/{incident.pk}/updates/")
     )
@@ -259,6 +263,7 @@ def commander(incident) -> Person:
 @pytest.mark.parametrize("is_waived", [False, True])
 def test_commander_needs_approval_from_someone_who_may_send_updates(incident, ian, commander, rule, is_waived) -> None:
     Rule.objects.filter(pk=rule.pk).update(required_approvers={}, active=is_waived)
+    approve_configuration()
     approval_request = submit_update(incident, commander, "stakeholder")
     with pytest.raises(ForbiddenError):
         cast_vote(approval_request, PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"]))

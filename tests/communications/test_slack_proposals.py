@@ -19,6 +19,7 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.communications.workspace import MIA, Workspace, deliver
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -129,6 +130,7 @@ def test_only_the_requester_starts_an_unconfirmed_proposal_that_needs_no_approve
     scenario.publish(ONLY_HOSTING.replace("[founder, client-success-lead]", "[]"))
     Rule.objects.update(active=False)
     Rule.objects.create(organisation=scenario.organisation, name="No approvers", kinds=["rollback.start"])
+    approve_configuration()
     rollback = propose_in_chat(slack)
     colleague = PersonFactory(organisation=scenario.organisation, roles=["incident-commander"])
     with pytest.raises(ApplicationError, match="Rae must confirm it in the portal"):

@@ -24,6 +24,7 @@ from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.client.support.command_line import run_cli
 from tests.databases.conftest import DATABASE_NAME, DROP_NOTE, REQUIRE_CURRENCY
 from tests.providers import databases
@@ -66,6 +67,7 @@ def approve(rollback, person):
 
 def waive_approval(scenario):
     Rule.objects.filter(organisation=scenario.organisation).update(active=False)
+    approve_configuration()
     create_rule(scenario.organisation, by=SYSTEM, rule_input={"name": "P1 starts at once", "severities": ["P1"]})
 
 

@@ -21,6 +21,7 @@ from apps.incidents.models import Incident
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
+from tests.approvals.baseline import approve_configuration
 
 
 def create_production_environment(
@@ -77,5 +78,6 @@ def create_responder_for(service):
     role.save()
     codes = sorted(permission_codes.SCOPED_PERMISSIONS)
     Grant.objects.create(organisation=service.organisation, role=role, permission_codes=codes, service=service)
+    approve_configuration()
     grants.sync_permissions([role])
     return PersonFactory(organisation=service.organisation, roles=[role.slug])

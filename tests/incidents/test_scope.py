@@ -29,6 +29,7 @@ from apps.timeline.models import Event
 from rollback_portal.client import incidents as cli
 from rollback_portal.client.api_client import UsageError
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.incidents.factories import (
     IncidentFactory,
     create_live_deployment,
@@ -296,5 +297,6 @@ def test_update_needs_the_approval_that_any_affected_environment_requires(enviro
         required_approvers={"all_of": ["client-success-lead"]},
         due_minutes=5,
     )
+    approve_configuration()
     assert get_required_approval(IncidentFactory(environment=environment), "public") is None
     assert get_required_approval(incident, "public") is not None

@@ -19,6 +19,7 @@ from apps.providers.runners import lifecycle as runners
 from apps.releases import marking
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import DeploymentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, PLAYBOOK, get_deployment_id
@@ -295,6 +296,7 @@ def approver_left(scenario):
 def approver_left_with_break_glass(scenario):
     approver_left(scenario)
     Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
 
 
 @breakage("ready")
@@ -330,6 +332,7 @@ def nobody_may_propose(scenario):
 def step_approver_missing_despite_break_glass(scenario):
     use_steps(scenario, ROLLBACK_STEP.replace("use:", "approvals: {any_of: [technical-lead]}, use:"))
     Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
 
 
 @breakage("not_ready", "approvers", prefix="share:")
@@ -349,6 +352,7 @@ def team_of_one_with_self_approval(scenario):
     team_of_one(scenario)
     rule_input = {"name": "Alone", "kinds": single_operator.REQUEST_KINDS, "required_approvers": {"alone": True}}
     Rule.objects.create(organisation=scenario.organisation, **rule_input)
+    approve_configuration()
 
 
 @breakage("ready", snapshot="nightly")

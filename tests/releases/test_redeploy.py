@@ -18,6 +18,7 @@ from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.approvals.baseline import approve_configuration
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.deployments.support.redeploy import CAUSE, cast_vote, request_redeploy
@@ -123,6 +124,7 @@ def test_rule_sets_required_approvers(pinned: Environment, ivo: Person, tess: Pe
         kinds=["deployment.redeploy"],
         required_approvers={"all_of": ["technical-lead", "founder"]},
     )
+    approve_configuration()
     approval_request = request_redeploy(pinned, ivo)
     cast_vote(approval_request, tess)
     assert not gate_passes(pinned)

@@ -66,6 +66,7 @@ from apps.rollbacks.groups import proposals as group_proposals
 from apps.timeline.audit_log import SYSTEM
 from apps.webhooks import lifecycle as webhooks
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
+from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import DeploymentFactory
 from tests.drills.factories import create_drill_schedule
 from tests.incidents.factories import create_production_environment
@@ -352,6 +353,7 @@ def _create_break_glass(tenant: Tenant) -> BreakGlass:
     """Open a break-glass session for a person who is not a persona, then disable break-glass again."""
     now, organisation = timezone.now(), tenant.organisation
     Organisation.objects.filter(pk=organisation.pk).update(break_glass_allowed=True)
+    approve_configuration()
     operator = PersonFactory(organisation=organisation, roles=["operator"])
     break_glass = BreakGlass.objects.create(
         organisation=organisation,

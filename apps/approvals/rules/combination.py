@@ -25,12 +25,14 @@ class Outcome:
 
     @property
     def has_named_approvers(self) -> bool:
-        winner = self.selection.winner
-        return self.selection.has_primary_approvers and not winner.fallback and not winner.is_two_person_minimum
+        """Whether a rule or the playbook chose the approvers, rather than a default or a built-in minimum."""
+        rules = filter(None, [self.selection.winner, self.selection.retained])
+        is_chosen = any(rule.rule_id or rule.is_playbook_policy for rule in rules)
+        return self.selection.has_primary_approvers and is_chosen
 
     def gives_way_to(self, named: Outcome) -> bool:
         """Return whether these default approvers are replaced by those that a rule names for the other variant."""
-        return self.selection.winner.is_two_person_minimum or named.situation.severity <= self.situation.severity
+        return not self.selection.winner.fallback or named.situation.severity <= self.situation.severity
 
     @property
     def additional_roles(self) -> list[str]:

@@ -242,7 +242,7 @@ def _decide(configuration: Configuration, situation: Situation, subject_policy: 
         return replace(decision, considered=tuple(considered.values()))
 
     decision = build_policy_decision(situation, subject_policy, contributors[0].selection, names_by_role)
-    elevated_permissions = (outcome.situation.elevated_permission for outcome in contributors)
+    elevated_permissions = (outcome.situation.elevated_permission for outcome in outcomes)
     return replace(
         decision,
         required_approvers=_normalise_requirement(combination.requirement),

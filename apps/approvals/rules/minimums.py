@@ -86,6 +86,5 @@ def _build_second_person_minimum(roles: Sequence[RolePermissions], situation: Si
         SECOND_PERSON_POLICY_NAME,
         {"any_of": role_slugs or ["cto"], "needed": 1},
         is_subject_policy=True,  # ranks like a playbook's policy: an equally strict organisation rule wins
-        is_two_person_minimum=True,
         due_minutes=DEFAULT_DUE_MINUTES,
     )

@@ -36,7 +36,6 @@ class RuleCandidate:
     is_additive: bool = False  # adds to the other required approvers
     is_subject_policy: bool = False  # the playbook's own policy
     fallback: bool = False  # applies only if nothing else matches
-    is_two_person_minimum: bool = False
     severities: tuple[str, ...] = ()
     due_minutes: int | None = None
     expires_minutes: int | None = None

@@ -10,6 +10,7 @@ from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Person
 from apps.incidents import lifecycle as incidents
 from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.rollbacks.conftest import Scenario
 
@@ -46,6 +47,7 @@ def create_shop_only_person(
         permission_codes=sorted(permission_codes.SCOPED_PERMISSIONS),
         service=shop.service,
     )
+    approve_configuration()
     grants.sync_permissions([role])
     person = PersonFactory(
         organisation=scenario.organisation, name="Nell", email="nell@mavericks.example", roles=[slug]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Person
 from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.approvals.baseline import approve_configuration
 
 
 def create_member(service, global_permissions=()) -> Person:
@@ -15,5 +16,6 @@ def create_member(service, global_permissions=()) -> Person:
     role.save()
     codes = sorted(permission_codes.SCOPED_PERMISSIONS)
     Grant.objects.create(organisation=service.organisation, role=role, permission_codes=codes, service=service)
+    approve_configuration()
     grants.sync_permissions([role])
     return Person.objects.get(pk=PersonFactory(organisation=service.organisation, roles=[slug]).pk)
