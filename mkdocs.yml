@@ -173,6 +173,7 @@ nav:
           - architecture/decisions/0006-htmx-and-server-rendered-pages.md
           - architecture/decisions/0007-embedded-servers.md
           - architecture/decisions/0008-coordination-above-runs.md
+          - architecture/decisions/0009-authorise-from-a-baseline.md
           - architecture/decisions/0009-outbound-runners.md
   - Contributing:
       - contributing.md

@@ -18,16 +18,19 @@ from apps.communications.models import Update
 from apps.communications.updates.auto_rollback_updates import announce_automatic_rollbacks
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.lifecycle import change_environment
 from apps.detection import pre_approvals, watches
 from apps.detection.models import Proposal, Watch
 from apps.detection.watch_polling import poll_watch
 from apps.incidents import lifecycle
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.pre_approvals import declare_incident
 from tests.errors import raises_code
+from tests.providers.factories import ConnectionFactory
 from tests.racing import race_pool
 from tests.rollbacks.support.risks import declare_risk
 
@@ -86,6 +89,23 @@ def test_database_blocks_start_without_valid_pre_approval(
     pre_approvals.start_rollback(proposal)
     proposal.rollback.refresh_from_db()
     assert proposal.rollback.state == "queued"
+
+
+@pytest.mark.parametrize("is_restored_after_planning", [False, True])
+def test_pre_approval_does_not_cover_another_connection(
+    calm_scenario: Any, watch: Watch, active_pre_approval: Any, is_restored_after_planning: bool
+) -> None:
+    environment = calm_scenario.environment
+    hosting = environment.connections.get(role="hosting").connection
+    other_hosting = ConnectionFactory(organisation=calm_scenario.organisation, simulators=calm_scenario.outside)
+    change_environment(environment, by=SYSTEM, connections={"hosting": other_hosting})
+    assert not pre_approvals.covers_configuration(active_pre_approval, environment)
+    proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+    if is_restored_after_planning:
+        change_environment(environment, by=SYSTEM, connections={"hosting": hosting})
+
+    with pytest.raises(ApplicationError, match="a connection or the approvers changed"):
+        pre_approvals.grant_start(proposal.rollback, active_pre_approval)  # skips the application's own check
 
 
 def test_stakeholders_are_notified_of_automatic_rollback(

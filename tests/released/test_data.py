@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+import json
 
 import psycopg
 import pytest
 from django.db import connection
 
+from apps.accounts.baseline_entries import EntryKind
 from rollback_portal.instance import environment
 from rollback_portal.instance.data_dir import DataDir
 from tests.acceptance.client import FINAL_STATES, PortalApi
@@ -37,6 +39,19 @@ def test_upgraded_schema_matches_fresh_database(demo: Demo) -> None:
     assert sorted(fresh - upgraded) == []
     # Django keeps the permissions of renamed models.
     assert sorted(entry for entry in upgraded - fresh if not entry.startswith("permission ")) == []
+
+
+def test_configuration_becomes_the_first_baseline(demo: Demo) -> None:
+    database_url = environment.load(DataDir(demo.data_dir).environment)["DATABASE_URL"]
+    selectors = json.dumps([{"kind": kind} for kind in EntryKind])
+    with psycopg.connect(database_url) as upgraded_connection:
+        rows = upgraded_connection.execute(
+            "SELECT b.authority, count(*) > 0, count(*) FILTER (WHERE approved IS DISTINCT FROM live)"
+            "  FROM accounts_organisation o JOIN approvals_baseline b ON b.organisation_id = o.id AND b.number = 1,"
+            "       compare_with_baseline(o.id, %s) GROUP BY 1",
+            [selectors],
+        )
+        assert rows.fetchall() == [("upgrade", True, 0)]
 
 
 def assert_history_is_readable(client: PortalApi, counts: dict[str, int]) -> None:
