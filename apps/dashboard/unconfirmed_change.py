@@ -48,10 +48,10 @@ def _can_add_approvers(
         lower_severities &= {incident.approval_severity}
         removed_impacts -= incident.impacts
     for rule in rules:
-        matched_before = assessment.severity in rule.severities
-        if expand_slots(rule.required_approvers):
-            if removed_impacts & set(rule.impacts) or (matched_before and lower_severities - set(rule.severities)):
-                return True
-        elif not matched_before and lower_severities & set(rule.severities):  # a waiver that applies only now
+        if assessment.severity in rule.severities:
+            can_remove = bool(expand_slots(rule.required_approvers) and lower_severities - set(rule.severities))
+        else:  # a rule that matches only now can replace the default approvers
+            can_remove = not lower_severities.isdisjoint(rule.severities)
+        if can_remove or removed_impacts & set(rule.impacts):
             return True
     return has_severity_playbook and bool(lower_severities)

@@ -141,6 +141,14 @@ def test_playbook_approvers_of_the_earlier_severity_are_kept(team):
     assert has_banner(team.peer, team.incident)
 
 
+def test_rule_for_the_lower_severity_does_not_replace_the_default_approvers(team):
+    Incident.objects.update(severity="P2", privacy_at_risk=False)
+    add_rule(team, name="P3 needs the founder", severities=["P3"], all_of=["founder"])
+    incidents.change_severity(team.incident, by=team.rae, severity="P3")
+    assert "technical-lead" in prepare(team, team.incident).draft.policy_decision.required_approvers["any_of"]
+    assert has_banner(team.peer, team.incident)
+
+
 def test_change_that_removes_no_approver_asks_for_nothing(team):
     Incident.objects.update(severity="P2")
     incidents.change_severity(team.incident, by=team.rae, severity="P3")
