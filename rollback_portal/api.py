@@ -32,6 +32,7 @@ from apps.approvals.api.acknowledgements import router as acknowledgements
 from apps.approvals.api.approval_requests import router as approvals
 from apps.approvals.api.break_glass import router as break_glass
 from apps.approvals.api.rules import router as rules
+from apps.approvals.api.unreviewed_changes import router as unreviewed_changes
 from apps.checklists.api import router as checklists
 from apps.checks.api import router as check_runs
 from apps.communications.api.chat import router as chats
@@ -195,6 +196,7 @@ for router in (
     break_glass,
     acknowledgements,
     rules,
+    unreviewed_changes,
     documents,
     playbooks,
     playbook_files,

@@ -15,7 +15,10 @@ from django.db.models import Sum
 from django.utils import timezone
 from psycopg.conninfo import make_conninfo
 
+from apps.accounts.models import Organisation
 from apps.accounts.people.invitations import is_email_configured
+from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
+from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.checks.probe_interval import measure_intervals
 from apps.core.clock import database_now
 from apps.core.database_errors import is_connection_error, log_database_error
@@ -115,6 +118,7 @@ def _database_checks() -> Iterator[Finding]:
     yield from _check_probe_rate()
     yield from _check_worker_settings()
     yield from _check_demo_accounts()
+    yield from _check_waivers()
     yield from _check_audit_log()
     yield from _check_encryption_keys()
 
@@ -273,6 +277,17 @@ def _check_demo_accounts() -> Iterator[Finding]:
             "Demo accounts with a publicly known password can still sign in. Run "
             f"`{format_command('portal retire-demo')}`.",
         )
+
+
+def _check_waivers() -> Iterator[Finding]:
+    for organisation in Organisation.objects.order_by("slug"):
+        names = [repr(entry.live["name"]) for entry in list_unconfirmed_waivers(organisation.pk)]
+        if names and not is_team_of_one(organisation.pk):
+            yield Finding(
+                WARNING,
+                f"In {organisation.slug}, only one user saw these approval waivers, which are in force: "
+                f"{', '.join(names)}. Have them reviewed under Settings → Unreviewed changes, or retire them.",
+            )
 
 
 def _check_audit_log() -> Iterator[Finding]:

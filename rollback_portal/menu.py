@@ -86,6 +86,9 @@ SETTINGS_PAGES = (
     MenuItem("Service tokens", "/people/tokens/", ADMINISTER, group="Access"),
     MenuItem("Access reviews", "/people/access/", ADMINISTER, group="Access"),
     MenuItem("Approval rules", "/rules/", other_prefixes=("/eligible-approvers/",), group="Rules"),
+    MenuItem(
+        "Unreviewed changes", "/unreviewed-changes/", group="Rules", keywords="baseline", is_organisation_wide=True
+    ),
     MenuItem("Alert rules", "/alert-rules/", other_prefixes=("/automatic-rollbacks/alert-rules/",), group="Rules"),
     MenuItem("Notification rules", "/notification-rules/", ADMINISTER, group="Rules", keywords="slack email"),
     MenuItem("Automatic rollbacks", "/automatic-rollbacks/", group="Rules"),

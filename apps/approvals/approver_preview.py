@@ -14,14 +14,18 @@ from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import PermissionTarget, may
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
-from apps.approvals.rules.matching import EnvironmentLike
+from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentLike
 from apps.approvals.rules.procedures import Procedure, list_procedures
 from apps.approvals.rules.slots import expand_slots, join_role_names
-from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES
+from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
 from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.voters.voters import get_unreviewed_holdings
 from apps.core.exceptions import InvalidInputError
+
+UNREVIEWED_MESSAGE = "This role assignment or its permissions await review."
 
 
 @dataclass(frozen=True)
@@ -43,6 +47,7 @@ class Candidate:
     role: str
     denial_reason: str = ""
     is_substitute: bool = False
+    is_unreviewed: bool = False
 
     @property
     def can_vote(self) -> bool:
@@ -99,9 +104,10 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         environment=query.environment,
         impacts=query.impacts | playbook_impacts,
         otherwise=playbook_policy,  # competes with the organisation's rules
+        targets=(ChangeTarget(ANY_ROLE),) if query.kind == START_KIND else (),
     )
 
-    pool = _CandidatePool(organisation, policy_decision, scope=query.environment or organisation)
+    pool = _CandidatePool(organisation, policy_decision, query.environment)
     roles_per_vote = expand_slots(policy_decision.required_approvers)
     voters_per_vote = [pool.list_eligible(roles) for roles in roles_per_vote]
     unfillable_indexes = set(find_unfillable_slots(voters_per_vote))  # each vote needs a different person
@@ -140,11 +146,20 @@ def parse_query(
 class _CandidatePool:
     """The holders and substitutes of the relevant roles, and whether each may vote in the scope."""
 
-    def __init__(self, organisation: Organisation, policy_decision: PolicyDecision, scope: PermissionTarget) -> None:
+    def __init__(
+        self, organisation: Organisation, policy_decision: PolicyDecision, environment: EnvironmentLike | None
+    ) -> None:
         """Load the members (holders) and backup approvers (substitutes) of the roles that approve or acknowledge."""
         self.names_by_role = get_role_names(organisation.pk)
         self.permission = policy_decision.required_permission
-        self.scope = scope
+        self.scope: PermissionTarget = environment or organisation
+        unsaved_request = ApprovalRequest(
+            organisation=organisation,
+            service_id=environment.service_id if environment else None,
+            environment_id=environment.pk if environment else None,
+            required_permission=self.permission,
+        )
+        self.unreviewed = set(get_unreviewed_holdings(unsaved_request, ()).values_list("person_id", "role__slug"))
 
         relevant_roles = set(policy_decision.acknowledgement_roles)
         for roles_for_vote in expand_slots(policy_decision.required_approvers):
@@ -164,7 +179,9 @@ class _CandidatePool:
             held_roles = {role.slug for role in person.roles.all() if role.slug in roles}
             if held_roles:
                 role_names = self._format_roles(roles, held_roles)
-                candidates.append(Candidate(person, role_names, self._get_denial_reason(person)))
+                is_unreviewed = all((person.pk, role) in self.unreviewed for role in held_roles)
+                denial_reason = UNREVIEWED_MESSAGE if is_unreviewed else self._get_denial_reason(person)
+                candidates.append(Candidate(person, role_names, denial_reason, is_unreviewed=is_unreviewed))
         return tuple(sorted(candidates, key=lambda candidate: (not candidate.can_vote, candidate.person.name)))
 
     def list_substitutes(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
@@ -233,6 +250,8 @@ def _describe_gap(candidates: Sequence[Candidate], substitutes: Sequence[Candida
         substitute_note = " Only a backup approver can approve, once the request is overdue."
     if not candidates:
         return f"This role has no members.{substitute_note}"
+    if any(candidate.is_unreviewed for candidate in candidates):
+        return f"A member of this role cannot approve until their role is reviewed.{substitute_note}"
     if not any(candidate.can_vote for candidate in candidates):
         return f"No member of this role has permission to give this approval.{substitute_note}"
     return f"All eligible users are needed for other required approvals.{substitute_note}"

@@ -31,7 +31,7 @@ from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals import events
 from apps.approvals.baseline.advancing import record_approved_changes
 from apps.approvals.baseline.binding import Binding
-from apps.approvals.baseline.descriptions import describe_changes
+from apps.approvals.baseline.descriptions import group_changes
 from apps.approvals.baseline.entries import load_entries
 from apps.approvals.baseline.unreviewed import get_affected_permissions
 from apps.approvals.models import ApprovalRequest, ControlChange
@@ -51,6 +51,7 @@ REQUEST_KIND = "control.change"
 REVIEW_ACTION = "baseline.review"  # approves earlier changes and makes none; also referenced in SQL
 PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
 POLICY_NAME = "Weakening a control requires a second approver"
+REVIEW_POLICY_NAME = "A review requires a second approver"
 EXPIRES_MINUTES = 7 * 24 * 60
 RECENT_CHANGE_WINDOW = timedelta(days=14)
 MAX_LISTED = 4
@@ -108,8 +109,9 @@ def _create_request(
     grant = approvers.grant  # set if the approvers have the permission only in one service or environment
     roles = [grant.role.slug] if grant else _list_role_slugs_with(by.organisation_id, permission)
     # `floor` makes one vote the minimum. The organisation's own approval rules can require more.
+    policy_name = REVIEW_POLICY_NAME if change.action == REVIEW_ACTION else POLICY_NAME
     minimum_policy = SubjectPolicy(
-        POLICY_NAME, {"any_of": roles, "needed": 1}, due_minutes=None, expires_minutes=EXPIRES_MINUTES, floor=True
+        policy_name, {"any_of": roles, "needed": 1}, due_minutes=None, expires_minutes=EXPIRES_MINUTES, floor=True
     )
     policy_decision = evaluate_policy(
         by.organisation_id, kind=REQUEST_KIND, otherwise=minimum_policy, required_permission=permission
@@ -168,7 +170,10 @@ def apply_approved_change(approval_request: ApprovalRequest, by: Person | System
         raise ApplicationError(
             "Another change to the approval requirements is in progress. Nothing was changed. Try again."
         ) from error
-    notify_approvers(approval_request, by)
+    if change.action == REVIEW_ACTION:
+        record_event(events.CHANGES_REVIEWED, approval_request, by=by, name=approval_request.requester.name)
+    else:
+        notify_approvers(approval_request, by)
 
 
 def store_change(
@@ -217,13 +222,13 @@ def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
     role_selectors = [selector for selector in binding.access_selectors if selector.kind == EntryKind.ROLE]
     if role_selectors and approval_request.state == ApprovalState.OPEN:
         roles = [entry for entry in load_entries(change.organisation_id, role_selectors) if entry.live]
-        facts += [Fact("Role", text) for text in describe_changes(change.organisation_id, roles)]
+        facts += [Fact("Role", str(group)) for group in group_changes(change.organisation_id, roles)]
     changes = [entry for entry in binding.changes if not (role_selectors and entry.kind == EntryKind.ROLE)]
-    is_review = change.action == REVIEW_ACTION
-    label = "Change" if is_review else "Also approves"
-    facts += [Fact(label, text) for text in describe_changes(change.organisation_id, changes)]
-    if is_review:
+    groups = group_changes(change.organisation_id, changes)
+    if change.action == REVIEW_ACTION:
+        facts += [Fact(group.name, " ".join(group.sentences)) for group in groups]
         return [*facts, Fact("Effect", "Waivers and approval rules will treat these changes as approved.")]
+    facts += [Fact("Also approves", str(group)) for group in groups]
     return [*facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
 
 
@@ -234,7 +239,7 @@ def describe_recent_changes(organisation_id: UUID) -> list[str]:
         control_change__isnull=False,
         state=ApprovalState.GRANTED,
         decided_at__gt=Now() - RECENT_CHANGE_WINDOW,
-    )
+    ).exclude(control_change__action=REVIEW_ACTION)
     latest_requests = (
         granted_requests.select_related("requester")
         .prefetch_related("votes__person")

@@ -54,6 +54,9 @@ DEFAULT_RULE_CREATED = register_event_kind("rule.shipped", "Default approval rul
 CHANGES_APPROVED = register_event_kind(
     "baseline.approved", "{actor} approved the unreviewed configuration changes without a second user."
 )
+CHANGES_REVIEWED = register_event_kind(
+    "baseline.reviewed", "{actor} approved the configuration changes that {name} submitted for review."
+)
 CONTROL_CHANGED = register_event_kind(
     "control.changed", "{actor} approved a change by {name} that weakens an approval control: {title}."
 )

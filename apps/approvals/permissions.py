@@ -6,6 +6,7 @@ Pages, the API and chat all use `may_vote`. Postgres counts votes by the same ru
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
@@ -74,6 +75,9 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
     if final_vote_denial := get_last_slot_denial_reason(voter.person, approval_request):
         return final_vote_denial
     open_slots = list_open_slots(approval_request)
+    unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request)
+    if any(unreviewed_roles.intersection(slot.roles or unreviewed_roles) for slot in open_slots):
+        return "You cannot approve until a second user has reviewed your role, under Settings → Unreviewed changes."
     names = get_role_names(approval_request.organisation_id)
     action = PERMISSION_LABELS[approval_request.required_permission]
 

@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from apps.approvals.views import rules
+from apps.approvals.views import rules, unreviewed_changes
 
 app_name = "rules"
 urlpatterns = [
@@ -13,5 +13,7 @@ urlpatterns = [
     path("rules/<uuid:pk>/", rules.edit_rule, name="rule"),
     path("rules/<uuid:pk>/changes/", rules.update_rule, name="change"),
     path("rules/<uuid:pk>/retirement/", rules.retire_rule, name="retire"),
+    path("unreviewed-changes/", unreviewed_changes.list_changes, name="unreviewed_changes"),
+    path("unreviewed-changes/reviews/", unreviewed_changes.request_review, name="request_review"),
     path("eligible-approvers/", rules.eligible_approvers, name="eligible_approvers"),
 ]

@@ -1,3 +1,4 @@
 """Imports the modules that declare this app's periodic tasks, so that the worker finds them."""
 
+from apps.approvals.baseline import review
 from apps.approvals.requests import expiry

@@ -10,7 +10,7 @@ from functools import lru_cache
 from apps.accounts.models import Organisation
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.evaluation import evaluate_situations
-from apps.approvals.rules.matching import Situation
+from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, Situation
 from apps.approvals.rules.procedures import list_procedures
 from apps.approvals.rules.slots import describe_requirement
 from apps.playbooks.definition.vocabulary import Recommendation
@@ -82,7 +82,9 @@ def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -
     situations_with_policies = []
     for row in rollback_rows:
         playbook = published_playbooks[row.slug]
-        situation = Situation("rollback.start", row.rule.severity, row.slug, impacts=playbook.impacts())
+        situation = Situation(
+            "rollback.start", row.rule.severity, row.slug, impacts=playbook.impacts(), targets=(ChangeTarget(ANY_ROLE),)
+        )
         situations_with_policies.append((situation, playbook.get_policy(row.rule.severity)))
 
     role_labels = get_role_names(organisation.pk)

@@ -13,6 +13,27 @@ from rollback_portal.sdk.contract import Provider
 
 logger = logging.getLogger(__name__)
 
+ROLE_LABELS = {
+    "hosting": "Hosting",
+    "flags": "Feature flags",
+    "database": "Database",
+    "backend": "Backend",
+    "cache": "Cache",
+    "code": "Source control",
+    "registry": "Container images",
+    "chat": "Chat",
+    "paging": "Paging",
+    "phone": "Calls and SMS",
+    "mail": "Email",
+    "status": "Status page",
+    "errors": "Error tracking",
+    "metrics": "Monitoring",
+    "tracker": "Issues",
+    "identity": "Identity",
+    "payments": "Payments",
+    "media": "Media",
+    "data": "Data checks",
+}
 ENTRY_POINT_GROUP = "rollback_portal.providers"
 BUILT_IN_PROVIDERS = {slug: f"{adapters.__name__}.{slug}.provider" for slug in adapters.discover_slugs()}
 

@@ -104,6 +104,8 @@ CONFIGURATION_EVENTS = (
     approval_events.RULE_RETIRED,
     approval_events.DEFAULT_RULE_CREATED,
     approval_events.CONTROL_CHANGED,
+    approval_events.CHANGES_APPROVED,
+    approval_events.CHANGES_REVIEWED,
 )
 APPROVER_EVENTS = (
     account_events.PERSON_ADDED,

@@ -21,6 +21,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.vote_consumption import translate_vote_errors
+from apps.approvals.rules.slots import expand_slots
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -53,6 +54,14 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.stored_types import Finding
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
+
+UNREVIEWED_WAIVER_MESSAGE = (
+    "This plan needs approval only because of configuration changes that await review. No waiver covers those."
+)
+UNREVIEWED_BLOCKER_MESSAGE = (
+    "No one can approve this plan while configuration changes await review. Have them reviewed and update the plan, or "
+    "have a colleague propose the rollback."
+)
 
 
 class PreparedProposal(NamedTuple):
@@ -178,13 +187,15 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     """Raise `ApplicationError` if too few people can approve the run's start or one of its steps. Return the draft.
 
     An emergency override (break-glass) can replace the approval of the start. If allowed, the draft gets a warning.
+    So it does if unreviewed changes decide the approvers, because those must never prevent a proposal.
     """
     blockers = get_approval_blockers(
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
     )
     break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
     step_blocker = blockers.step  # each blocker is an explanation, or "" if there are enough approvers
-    start_blocker = "" if break_glass_allowed else blockers.start
+    awaits_review = draft.policy_decision.awaits_review
+    start_blocker = "" if break_glass_allowed or awaits_review else blockers.start
     reason = step_blocker or start_blocker
     if reason:
         if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
@@ -192,6 +203,9 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
         raise ApplicationError(
             f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
         )
+    if awaits_review and (blockers.start or not expand_slots(draft.policy_decision.reviewed_approvers)):
+        text = f"{UNREVIEWED_BLOCKER_MESSAGE} {blockers.start}" if blockers.start else UNREVIEWED_WAIVER_MESSAGE
+        return replace(draft, findings=[*draft.findings, Finding(level="warning", text=text, code="awaits_review")])
     if not blockers.start:
         return draft
     warning = Finding(level="warning", text=f"No one can approve this plan. {blockers.start}")

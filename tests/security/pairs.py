@@ -62,6 +62,8 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "list_rules": "rules:rules",
     "get_rule": "rules:rules",
     "get_eligible_approvers": "rules:eligible_approvers",
+    "get_unreviewed_changes": "rules:unreviewed_changes",
+    "create_change_review": "rules:request_review",
     "create_rule": "rules:create",
     "create_rule_change": "rules:change",
     "create_rule_retirement": "rules:retire",

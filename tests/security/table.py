@@ -90,6 +90,7 @@ WEBHOOK_BODY = {"url": "http://127.0.0.1:9/events", "events": ["incident.declare
 OWNER_OR_ADMIN = AccessRule(permissions=frozenset({ADMINISTER}), personas=frozenset({"responder"}), scopes=WRITE)
 ON_CALL = frozenset({"viewer"})  # in rotation
 RELEASE_PERMISSIONS = (SEE_INTERNAL, REGISTER_DEPLOYMENTS)  # either one allows listing releases
+REVIEW_PERMISSIONS = (ADMINISTER, PUBLISH_PLAYBOOKS, PROPOSE, MAY_APPROVE)
 INVITEE_ONLY = AccessRule(personas=frozenset({"viewer"}))
 MAY_DECLARE_AND_PROPOSE = frozenset({"everything"})
 FUTURE_PERIOD = {"starts_at": "2030-01-01T00:00:00Z", "ends_at": "2030-01-02T00:00:00Z"}
@@ -280,6 +281,10 @@ APPROVALS = {
     ),  # the requester; 409 if break-glass is off
     "rules:rules": INTERNAL_ONLY,
     "rules:eligible_approvers": INTERNAL_ONLY,
+    "rules:unreviewed_changes": INTERNAL_ONLY,
+    "rules:request_review": requires(*REVIEW_PERMISSIONS, body={"changes_hash": "0"}),
+    "api:get_unreviewed_changes": api_read(SEE_INTERNAL),
+    "api:create_change_review": api_write(*REVIEW_PERMISSIONS, scopes=WRITE_OR_ADMIN, body={"changes_hash": "0"}),
     "rules:new": requires(ADMINISTER),
     "rules:create": requires(ADMINISTER),
     "rules:rule": requires(ADMINISTER),

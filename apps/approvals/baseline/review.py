@@ -3,31 +3,147 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
 
+from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import PendingChange, SensitiveChange
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions import get_permissions, may
 from apps.approvals import control_changes, events
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.binding import Binding
-from apps.approvals.baseline.descriptions import describe_changes
+from apps.approvals.baseline.descriptions import ChangeGroup, group_changes
 from apps.approvals.baseline.entries import Entry
-from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers, list_unreviewed_changes
-from apps.approvals.models import BaselineAuthority
-from apps.approvals.requests.lifecycle import StaleRequestError, hash_content
-from apps.approvals.rules.removed_approvers import works_alone
+from apps.approvals.baseline.unreviewed import describe_effects, list_unconfirmed_waivers, list_unreviewed_changes
+from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
+from apps.approvals.requests.lifecycle import StaleRequestError, hash_content, void
+from apps.approvals.rules.removed_approvers import is_team_of_one, works_alone
+from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.models import Event
 
 REQUESTER_PERMISSIONS = (ADMINISTER, PUBLISH_PLAYBOOKS, PROPOSE, APPROVE)
+EDIT_EVENT_KINDS = (
+    "connection.changed",
+    "environment.changed",
+    "environment.created",
+    "playbook.published",
+    "rule.changed",
+    "rule.made",
+    "rule.retired",
+)
+
+
+class ReviewItem(NamedTuple):
+    """A group of changes, what it affects until it is reviewed ("" if nothing), and its subject's latest edit."""
+
+    group: ChangeGroup
+    effect: str
+    last_edit: Event | None
+
+    @property
+    def is_unconfirmed_waiver(self) -> bool:
+        return not self.group.entries[0].is_changed
+
+
+class ReviewSummary(NamedTuple):
+    """What a review would cover. `is_requested` means that one of the `pending_reviews` covers all of it."""
+
+    items: list[ReviewItem]
+    changes_hash: str
+    baseline: Baseline | None
+    pending_reviews: list[ApprovalRequest]
+    is_requested: bool
 
 
 def list_reviewable(organisation: Organisation) -> list[Entry]:
     """Return everything that a review would cover: the unreviewed changes, then the waivers that one user made."""
-    return [*list_unreviewed_changes(organisation.pk), *list_unconfirmed_waivers(organisation.pk)]
+    waivers = list_unconfirmed_waivers(organisation.pk)
+    if waivers and is_team_of_one(organisation.pk):  # no one else could have seen them
+        waivers = []
+    return [*list_unreviewed_changes(organisation.pk), *waivers]
+
+
+def build_summary(organisation: Organisation) -> ReviewSummary:
+    """Describe everything that awaits review. The number of queries does not depend on the number of changes."""
+    changes = list_reviewable(organisation)
+    groups = group_changes(organisation.pk, changes)
+    effects = describe_effects(organisation.pk, [group.entries for group in groups])
+    edits = Event.objects.filter(
+        organisation=organisation,
+        kind__in=EDIT_EVENT_KINDS,
+        subject_kind__in={group.subject_type for group in groups},
+        subject_id__in=[group.subject_id for group in groups],
+    )
+    latest_edits = edits.order_by("subject_id", "-seq").distinct("subject_id")
+    edits_by_id = {event.subject_id: event for event in latest_edits.only("subject_id", "actor_name", "occurred_at")}
+    items = [
+        ReviewItem(group, effect, edits_by_id.get(group.subject_id))
+        for group, effect in zip(groups, effects, strict=True)
+    ]
+    covered_counts = {
+        pending: _count_covered(pending, changes) for pending in get_open_reviews().filter(organisation=organisation)
+    }
+    return ReviewSummary(
+        items=sorted(items, key=lambda item: not item.effect),
+        changes_hash=hash_changes(changes),
+        baseline=Baseline.objects.filter(organisation=organisation).defer("changes").order_by("-number").first(),
+        pending_reviews=[pending for pending, count in covered_counts.items() if count],
+        is_requested=len(changes) in covered_counts.values(),
+    )
+
+
+def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
+    """Tell the editor of an environment, connection or playbook what its unreviewed changes affect, or return ""."""
+    if SEE_INTERNAL not in get_permissions(viewer):
+        return ""
+    organisation_id = viewer.organisation_id
+    changes = [
+        change
+        for change in list_unreviewed_changes(organisation_id)
+        if change.subject_id == subject_id
+        or (change.kind == EntryKind.CONNECTION and change.live["id"] == str(subject_id))
+    ]
+    changes.sort(key=lambda change: change.kind != EntryKind.ENVIRONMENT)
+    effect = describe_effects(organisation_id, [changes])[0] if changes else ""
+    return effect and f"{effect} Request a review under Settings → Unreviewed changes."
+
+
+def get_open_reviews() -> QuerySet[ApprovalRequest]:
+    reviews = ApprovalRequest.objects.filter(
+        kind=control_changes.REQUEST_KIND,
+        state=ApprovalState.OPEN,
+        expires_at__gt=Now(),
+        control_change__action=control_changes.REVIEW_ACTION,
+    )
+    return reviews.select_related("control_change", "organisation", "requester").order_by("pk")
+
+
+@periodic_task("withdraw outdated reviews", interval_seconds=15, due=[get_open_reviews])
+def withdraw_outdated_reviews() -> int:
+    """Withdraw the reviews whose changes have all been approved, undone or replaced since. Return the count."""
+    return sum(process_each(get_open_reviews(), _withdraw_if_outdated))
+
+
+def _withdraw_if_outdated(pending: ApprovalRequest) -> bool:
+    is_outdated = not _count_covered(pending, list_reviewable(pending.organisation))
+    if is_outdated:
+        void(pending, by=SYSTEM, reason="its changes have since been approved, undone or replaced")
+    return is_outdated
+
+
+def _count_covered(pending: ApprovalRequest, changes: Sequence[Entry]) -> int:
+    listed = {entry.selector: entry for entry in Binding.from_json(pending.control_change.binding).changes}
+    return sum(listed.get(change.selector) == change for change in changes)
 
 
 def hash_changes(changes: Sequence[Entry]) -> str:
@@ -48,15 +164,14 @@ def request_review(organisation: Organisation, *, by: Person, changes_hash: str)
     Raises ForbiddenError, StaleRequestError if `changes_hash` is outdated, or ApplicationError.
     """
     may_request_review(by).raise_if_denied()
-    changes = list_reviewable(organisation)
+    changes = _load_expected(organisation, changes_hash)
     if not changes:
         raise ApplicationError("There are no changes to review.", code="nothing_to_review")
-    if hash_changes(changes) != changes_hash:
-        raise StaleRequestError(
-            "The configuration changed while you were reading this list. Nothing was requested. Read it again.",
-            changes_hash=hash_changes(changes),
-        )
-    title = f"Review {len(changes)} configuration change{'s' if len(changes) > 1 else ''}"
+    for pending in get_open_reviews().filter(organisation=organisation):
+        if Binding.from_json(pending.control_change.binding).changes != changes:
+            void(pending, by=by, reason="replaced by a review of the current changes")
+    count = len(group_changes(organisation.pk, changes))
+    title = f"Review {count} configuration change{'s' if count > 1 else ''}"
     change = SensitiveChange(control_changes.REVIEW_ACTION, organisation, title, {}, frozenset({APPROVE}))
     if pending_change := control_changes.request_second_approval(change, by, Binding(changes)):
         return pending_change
@@ -71,11 +186,21 @@ def request_review(organisation: Organisation, *, by: Person, changes_hash: str)
 
 
 @transaction.atomic
-def approve_as_operator(organisation: Organisation) -> list[Entry]:
-    """Approve everything that awaits review, as the server's operator, and return it."""
-    changes = list_reviewable(organisation)
+def approve_as_operator(organisation: Organisation, changes_hash: str | None = None) -> list[Entry]:
+    """Approve everything that awaits review, as the server's operator, and return it. Raises StaleRequestError."""
+    changes = _load_expected(organisation, changes_hash)
     if changes:
         _approve_alone(organisation, changes, SYSTEM)
+    return changes
+
+
+def _load_expected(organisation: Organisation, changes_hash: str | None) -> list[Entry]:
+    changes = list_reviewable(organisation)
+    if changes and changes_hash not in (None, hash_changes(changes)):
+        raise StaleRequestError(
+            "The configuration changed while you were reading the list. Nothing was submitted. Read it again.",
+            changes_hash=hash_changes(changes),
+        )
     return changes
 
 
@@ -84,7 +209,8 @@ def _approve_alone(organisation: Organisation, changes: Sequence[Entry], by: Per
         advance(organisation.pk, changes, BaselineAuthority.SOLE_APPROVER, person=by)
     else:
         advance(organisation.pk, changes, BaselineAuthority.OPERATOR)
-    record_event(events.CHANGES_APPROVED, organisation, by=by, changes=describe_changes(organisation.pk, changes))
+    descriptions = [str(group) for group in group_changes(organisation.pk, changes)]
+    record_event(events.CHANGES_APPROVED, organisation, by=by, changes=descriptions)
 
 
 def apply_approved_review(by: Person, arguments: Mapping[str, object]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from uuid import UUID
 
 from apps.accounts.baseline_entries import HOLDER_KINDS, EntryKind, Selector, select_environment
@@ -22,7 +22,7 @@ def list_unreviewed_changes(organisation_id: UUID) -> list[Entry]:
     """Return the changes that await review. Those that only take something away are already in effect."""
     changes = load_changes(organisation_id)
     permissions_by_role = _load_role_permissions(organisation_id, changes)
-    waivers = [rule for rule in Rule.objects.filter(organisation_id=organisation_id, active=True) if is_waiver(rule)]
+    waivers = _list_start_waivers(organisation_id)
 
     def matters(change: Entry) -> bool:
         if change.kind == EntryKind.RULE:
@@ -51,13 +51,48 @@ def list_unconfirmed_waivers(organisation_id: UUID) -> list[Entry]:
     granted = ControlChange.objects.filter(
         organisation_id=organisation_id, approval_request__state=ApprovalState.GRANTED
     )
+    approved_contents = list(granted.values_list("arguments__fields", flat=True))
     return [
         entry
         for entry in load_entries(organisation_id, selectors)
         if not entry.is_changed
         and is_waiver(build_rule(entry.subject_id, entry.live))
-        and not granted.filter(arguments__fields=entry.live).exists()
+        and entry.live not in approved_contents
     ]
+
+
+def describe_effects(organisation_id: UUID, groups: Iterable[Sequence[Entry]]) -> list[str]:
+    """Say what each group of changes to one subject affects until it is reviewed, or "" if nothing. Two queries."""
+    waivers = _list_start_waivers(organisation_id)
+    scopes = {row.pk: EnvironmentScope.from_environment(row) for row in list_environments(organisation_id)}
+    return [_describe_effect(changes, waivers, scopes) for changes in groups]
+
+
+def _describe_effect(changes: Sequence[Entry], waivers: Sequence[Rule], scopes: Mapping[UUID, EnvironmentScope]) -> str:
+    first = changes[0]
+    if first.kind == EntryKind.RULE:
+        return "Requests must satisfy the rules with and without this change." if first.is_changed else ""
+    if first.kind == EntryKind.BREAK_GLASS:
+        return "Break-glass cannot be used."
+    if first.kind in (EntryKind.ROLE, *HOLDER_KINDS):
+        return "Approvals that depend on this change do not count."
+
+    connected = [scopes[change.subject_id] for change in changes if change.kind == EntryKind.CONNECTION]
+    if first.kind == EntryKind.PLAYBOOK:
+        suspended = [waiver for waiver in waivers if _may_cover_playbook(waiver, first.part)]
+    else:
+        suspended = [waiver for waiver in waivers if any(matches_scope(waiver, scope) for scope in connected)]
+    effects = [f"The waiver “{waiver.name}” does not cover runs that use this change." for waiver in suspended]
+    if first.kind == EntryKind.ENVIRONMENT and first.approved:
+        effects.append(f"The rules for {first.approved} environments still apply.")
+    if any(not is_production(scope.kind) for scope in connected):
+        effects.append("Runs that use this change need approval as if they were in production.")
+    return " ".join(effects)
+
+
+def _list_start_waivers(organisation_id: UUID) -> list[Rule]:
+    rules = Rule.objects.filter(organisation_id=organisation_id, active=True).select_related("environment")
+    return [rule for rule in rules if is_waiver(rule) and (not rule.kinds or START_KIND in rule.kinds)]
 
 
 def is_waiver(rule: Rule) -> bool:

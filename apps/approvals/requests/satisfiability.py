@@ -13,7 +13,7 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_names, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission
+from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission, get_unreviewed_holdings
 
 MAX_LISTED_NAMES = 3
 
@@ -32,6 +32,11 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     roles = slot_roles[first_unfillable]
     names_by_role = get_role_names(approval_request.organisation_id)
     role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
+    if unreviewed_names := list_unreviewed_approvers(approval_request, roles):
+        return (
+            f"{role_label} must approve this request. {join_names(unreviewed_names, 'and', limit=MAX_LISTED_NAMES)} "
+            "cannot approve until a second user has reviewed their role, under Settings → Unreviewed changes."
+        )
     if eligible_ids[first_unfillable]:  # it has candidates, but other slots need them all
         problem = (
             f"This request requires {len(slot_roles)} different approvers, but too few are available. "
@@ -40,6 +45,11 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
     else:
         problem = _explain_empty_slot(approval_request, roles, role_label)
     return f"{problem} {_suggest_remedy(approval_request)}"
+
+
+def list_unreviewed_approvers(approval_request: ApprovalRequest, roles: Sequence[str]) -> list[str]:
+    """Return the names of the members of `roles` who cannot vote only because their role awaits review."""
+    return sorted(set(get_unreviewed_holdings(approval_request, roles).values_list("person__name", flat=True)))
 
 
 def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:

@@ -7,7 +7,7 @@ Every approval request goes through `evaluate_policy`. `Situation` defines what 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NotRequired
 from uuid import UUID
 
@@ -18,6 +18,7 @@ from apps.approvals.rules.combination import combine
 from apps.approvals.rules.configuration import Configuration
 from apps.approvals.rules.explanation import explain_combination, explain_decision
 from apps.approvals.rules.matching import (
+    ChangeTarget,
     EnvironmentLike,
     EnvironmentScope,
     Situation,
@@ -118,6 +119,7 @@ class PolicyDecision:
     subject_policy: SubjectPolicy | None = None
     considered: tuple[RuleCandidate, ...] = ()
     awaits_review: bool = False  # it needs more or other approvers because of changes that are not in the baseline
+    reviewed_approvers: ApprovalRequirement = field(default_factory=ApprovalRequirement)  # if so, after their review
 
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
@@ -174,6 +176,7 @@ def evaluate_policy(
     otherwise: SubjectPolicy | None = None,
     environments: Sequence[EnvironmentLike] = (),
     required_permission: str = APPROVE,
+    targets: tuple[ChangeTarget, ...] = (),
 ) -> PolicyDecision:
     """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
@@ -189,7 +192,9 @@ def evaluate_policy(
     for target in all_environments:
         scopes.extend(get_environment_scopes(target))
     organisation_id = organisation.pk if isinstance(organisation, Organisation) else organisation
-    situation = Situation(kind, severity, procedure, tuple(scopes), frozenset(impacts), required_permission)
+    situation = Situation(
+        kind, severity, procedure, tuple(scopes), frozenset(impacts), required_permission, targets=targets
+    )
     return evaluate_situation(organisation_id, situation, otherwise)
 
 
@@ -251,6 +256,7 @@ def _decide(configuration: Configuration, situation: Situation, subject_policy: 
         explanation=explain_combination(combination, names_by_role),
         considered=tuple(considered.values()),
         awaits_review=any(outcome.cause == UNREVIEWED_CAUSE for outcome in contributors),
+        reviewed_approvers=combine([outcome for outcome in outcomes if outcome.cause != UNREVIEWED_CAUSE]).requirement,
     )
 
 

@@ -78,7 +78,8 @@ def _iter_further_variants(configuration: Configuration, variant: Variant) -> It
         yield _build_variant(elsewhere, variant.rules, variant.subject_rule, cause)
 
     as_approved = _restore_approved_kinds(configuration, situation, is_target_unknown=bool(unapproved_targets))
-    changes_production = bool(situation.targets) and any(scope.kind == PRODUCTION for scope in as_approved.scopes)
+    may_be_production = own_scope is None or any(scope.kind == PRODUCTION for scope in as_approved.scopes)
+    changes_production = bool(situation.targets) and may_be_production
     is_revision_approved = configuration.is_revision_approved(situation)
 
     def is_applicable(rule: Rule) -> bool:

@@ -21,6 +21,8 @@ from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import filter_visible_to
 from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.approver_preview import build_preview, parse_query
+from apps.approvals.baseline.descriptions import group_changes
+from apps.approvals.baseline.review import list_reviewable
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.descriptions import describe_conditions
@@ -54,6 +56,8 @@ def list_rules(request: Request) -> HttpResponse:
         "may_work_alone": single_operator.may_work_alone(request.person),
         "pending_changes": list_pending_changes(request.organisation, *rules),
     }
+    if may(request.person, SEE_INTERNAL):
+        context["unreviewed_groups"] = group_changes(request.organisation.pk, list_reviewable(request.organisation))
     return render(request, "approvals/rules.html", context)
 
 

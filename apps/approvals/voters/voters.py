@@ -46,6 +46,7 @@ class Voter:
     person: Person
     role_slugs: frozenset[str]
     grants: frozenset[tuple[str, str, str]]  # (role, permission, scope id)
+    unreviewed_grants: frozenset[tuple[str, str, str]] = frozenset()  # live, but not in the baseline
 
     @cached_property
     def substitute_roles(self) -> frozenset[str]:
@@ -111,7 +112,8 @@ def load_voter(person: Person) -> Voter:
     rows = list(assignments.values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP, is_approved))
     role_slugs = frozenset(role for role, *_ in rows)
     grants = frozenset((role, code, scope_id) for role, code, scope_id, approved in rows if code and approved)
-    return Voter(person, role_slugs, grants)
+    live_grants = frozenset((role, code, scope_id) for role, code, scope_id, _ in rows if code)
+    return Voter(person, role_slugs, grants, live_grants - grants)
 
 
 def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
@@ -122,15 +124,8 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
 
 def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request."""
-    permission = approval_request.required_permission
-    approved_grants = GroupObjectPermission.objects.filter(
-        IsPermissionApproved(OuterRef("pk"), Value(permission), "object_pk"),
-        group=OuterRef("role__group"),
-        permission__codename=permission,
-        object_pk__in=get_scope_ids(approval_request),
-    )
     assignments = RoleAssignment.objects.filter(
-        Exists(approved_grants),
+        _has_approved_grant(approval_request),
         organisation_id=approval_request.organisation_id,
         person__active=True,
         person__user__is_active=True,
@@ -147,6 +142,27 @@ def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str
     if triggered_by and len(approval_request.slots.all()) == 1:
         assignments = assignments.exclude(person__in=triggered_by)
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
+
+
+def get_unreviewed_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
+    """Return the assignments of `roles` (all roles if empty) whose holders could vote if they were in the baseline."""
+    assignments = RoleAssignment.objects.filter(
+        ~_has_approved_grant(approval_request),
+        role__in=get_roles_with_permission(approval_request),
+        person__active=True,
+    ).exclude(person_id=approval_request.requester_id)
+    return assignments.filter(role__slug__in=list(roles)) if roles else assignments
+
+
+def _has_approved_grant(approval_request: ApprovalRequest) -> Exists:
+    permission = approval_request.required_permission
+    approved_grants = GroupObjectPermission.objects.filter(
+        IsPermissionApproved(OuterRef("pk"), Value(permission), "object_pk"),
+        group=OuterRef("role__group"),
+        permission__codename=permission,
+        object_pk__in=get_scope_ids(approval_request),
+    )
+    return Exists(approved_grants)
 
 
 def get_roles_with_permission(approval_request: ApprovalRequest) -> QuerySet[Role]:

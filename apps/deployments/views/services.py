@@ -20,6 +20,7 @@ from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.approvals.baseline.review import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
 from apps.deployments.archive_guard import require_active_service
@@ -114,6 +115,8 @@ def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
                 messages.info(request, f"The secret headers were removed{reason}.")
             for pending_change in list_pending_changes(environment):
                 messages.info(request, pending_change.message)
+            if effect := describe_effect_on(request.person, environment.pk):
+                messages.info(request, effect)
             return redirect("releases:service", slug)
     context = {"service": environment.service, "environment": environment}
     return render_form(request, "deployments/change_environment.html", form, **context)

@@ -13,6 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
+from apps.approvals.baseline.review import describe_effect_on
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import search_queryset
 from apps.playbooks import library, lifecycle, permissions
@@ -245,6 +246,8 @@ def redirect_with_outcome(request: Request, revision: Revision) -> HttpResponse:
     outcome = _describe_outcome(revision)
     slug = revision.playbook.slug
     messages.success(request, f"Revision {revision.number} of {revision.playbook.name} is {outcome}.")
+    if outcome == "published" and (effect := describe_effect_on(request.person, revision.playbook_id)):
+        messages.info(request, effect)
     if outcome == IN_REVIEW:
         return redirect("playbooks:revision", slug, revision.number)
     return redirect("playbooks:playbook" if outcome == "published" else "playbooks:draft", slug)

@@ -12,32 +12,12 @@ from django.http import HttpRequest
 from django.templatetags.static import static
 
 from apps.providers import registry
+from apps.providers.registry import ROLE_LABELS
 from rollback_portal.sdk.contract import Provider
 
 LOGO_SPRITE = "icons/providers.svg"
 MAX_QUERY_LENGTH = 100
 MAX_SPECIALISED_ROLES = 3  # a provider with more roles is general-purpose
-ROLE_LABELS = {
-    "hosting": "Hosting",
-    "flags": "Feature flags",
-    "database": "Database",
-    "backend": "Backend",
-    "cache": "Cache",
-    "code": "Source control",
-    "registry": "Container images",
-    "chat": "Chat",
-    "paging": "Paging",
-    "phone": "Calls and SMS",
-    "mail": "Email",
-    "status": "Status page",
-    "errors": "Error tracking",
-    "metrics": "Monitoring",
-    "tracker": "Issues",
-    "identity": "Identity",
-    "payments": "Payments",
-    "media": "Media",
-    "data": "Data checks",
-}
 
 
 @dataclass(frozen=True)

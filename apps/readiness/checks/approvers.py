@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import chain
 from uuid import UUID
 
 from django.db.models import Q
@@ -20,6 +21,7 @@ from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
 from apps.approvals.rules.slots import describe_requirement, expand_slots, join_names
 from apps.approvals.rules.vocabulary import SEVERITIES
+from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings
 from apps.communications.notifications.reachability import find_unreachable_approvers
 from apps.incidents.models import Incident
@@ -83,11 +85,13 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     start_terms = start_policy.as_plan()
     start_requirement = _load_requirement(context, start_terms)
     requirements = [*step_requirements, start_requirement]
+    policies = _predict_by_severity(context, start_policy)
     # Each check returns a problem or None. The most serious comes first.
     yield (
-        _check_eligibility(context, requirements, proposer_ids)
+        _check_eligibility(context, start_policy, requirements, proposer_ids)
         or _check_sign_in(context, requirements, proposer_ids)
-        or _check_other_severities(context, start_policy, proposer_ids)
+        or _check_other_severities(context, policies, proposer_ids)
+        or _check_unreviewed_changes(context, policies)
         or _check_notifications(context, requirements)
         or _build_ready_result(context, start_policy, requirements, proposer_ids)
     )
@@ -113,6 +117,18 @@ def _predict_start_policy(context: CheckContext, incident: Incident) -> PolicyDe
     deployment_to_roll_back = context.environment.rollback_source(context.target)
     reverted = get_reverted_changes(deployment_to_roll_back, context.target)
     return approval_rules.predict_start_policy(incident, context.definition, context.revision.number, inputs, reverted)
+
+
+def _predict_by_severity(context: CheckContext, start_policy: PolicyDecision) -> dict[str, PolicyDecision]:
+    """Return the start's policy at each severity, beginning with `start_policy` at the checked one."""
+    policies = {context.incident.severity: start_policy}
+    for severity in SEVERITIES:
+        if severity not in policies:
+            incident = dry_run.build_incident(
+                context.environment, by=context.requester, now=context.now, severity=severity
+            )
+            policies[severity] = _predict_start_policy(context, incident)
+    return policies
 
 
 def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
@@ -154,7 +170,7 @@ def _find_unmet(
 
 
 def _check_eligibility(
-    context: CheckContext, requirements: Sequence[Requirement], proposer_ids: set[UUID]
+    context: CheckContext, start_policy: PolicyDecision, requirements: Sequence[Requirement], proposer_ids: set[UUID]
 ) -> CheckResult | None:
     """Return a problem if no proposer could get all the required approvals, otherwise None."""
     unmet = _find_unmet(requirements, proposer_ids)
@@ -169,6 +185,8 @@ def _check_eligibility(
         state = ReadinessState.NOT_READY
         summary = "No one could approve a rollback."
 
+    if problem := _check_blocked_by_review(context, start_policy, unmet, proposer_ids, state, summary):
+        return problem
     is_team_of_one = get_participants(organisation.pk).count() == 1
     if is_team_of_one:
         cooldown_notice = explain_self_approval_cooldown(organisation.pk)
@@ -218,31 +236,68 @@ def _get_ids_with_access(context: CheckContext, scope: str) -> set[UUID]:
 
 
 def _check_other_severities(
-    context: CheckContext, start_policy: PolicyDecision, proposer_ids: set[UUID]
+    context: CheckContext, policies: Mapping[str, PolicyDecision], proposer_ids: set[UUID]
 ) -> CheckResult | None:
     """Return a problem if no one could approve a rollback at some other incident severity.
 
     Approval rules can require different approvers for each severity. Each distinct requirement is checked once.
     """
-    checked_approvers = [start_policy.required_approvers]
-    for severity in SEVERITIES:
-        if severity == context.incident.severity:
-            continue
-        incident = dry_run.build_incident(context.environment, by=context.requester, now=context.now, severity=severity)
-        policy = _predict_start_policy(context, incident)
+    checked_approvers = [policies[context.incident.severity].required_approvers]
+    for severity, policy in policies.items():
         if policy.required_approvers in checked_approvers:
             continue
         checked_approvers.append(policy.required_approvers)
+        if unmet := _find_unmet([_load_requirement(context, policy.as_plan())], proposer_ids):
+            state, summary = ReadinessState.AT_RISK, f"No one could approve a rollback in a {severity} incident."
+            if problem := _check_blocked_by_review(context, policy, unmet, proposer_ids, state, summary):
+                return problem
+            message, fix = f"{summary} {unmet.explain_gap()}", _build_roles_fix(context, severity)
+            return CheckResult(CheckName.APPROVERS, state, message, _get_cause(context, "no_approver"), fix)
+    return None
 
-        terms = policy.as_plan()
-        requirement = _load_requirement(context, terms)
-        if unmet := _find_unmet([requirement], proposer_ids):
-            message = f"No one could approve a rollback in a {severity} incident. {unmet.explain_gap()}"
-            fix = _build_roles_fix(context, severity)
-            return CheckResult(
-                CheckName.APPROVERS, ReadinessState.AT_RISK, message, _get_cause(context, "no_approver"), fix
+
+def _check_blocked_by_review(
+    context: CheckContext,
+    policy: PolicyDecision,
+    unmet: Requirement,
+    proposer_ids: set[UUID],
+    state: ReadinessState,
+    summary: str,
+) -> CheckResult | None:
+    """Return a problem if the requirement is unmet because of unreviewed changes or an approver's unreviewed role."""
+    is_start_affected = policy.awaits_review and unmet.position is None
+    if is_start_affected and not _find_unmet([_load_reviewed_requirement(context, policy)], proposer_ids):
+        return _build_review_result(context, state, f"{summary} The only cause is changes that await review.")
+    for index in find_unfillable_slots(unmet.eligible_ids) or range(len(unmet.slot_roles)):
+        if names := satisfiability.list_unreviewed_approvers(unmet.approval_request, unmet.slot_roles[index]):
+            people = join_names(names, "and", limit=MAX_LISTED_NAMES)
+            return _build_review_result(
+                context, state, f"{summary} {people} cannot approve until their role is reviewed."
             )
     return None
+
+
+def _check_unreviewed_changes(context: CheckContext, policies: Mapping[str, PolicyDecision]) -> CheckResult | None:
+    """Return a problem if unreviewed changes require an additional approval, or rule out someone who could approve."""
+    for severity, policy in sorted(policies.items()):
+        if not policy.awaits_review:
+            continue
+        current = _load_requirement(context, policy.as_plan()).eligible_ids
+        reviewed = _load_reviewed_requirement(context, policy).eligible_ids
+        if len(current) > len(reviewed) or set(chain(*reviewed)) - set(chain(*current)):
+            need = "different approvers" if reviewed else "an approval that it otherwise would not"
+            message = f"Because of changes that await review, a rollback in a {severity} incident needs {need}."
+            return _build_review_result(context, ReadinessState.AT_RISK, message)
+    return None
+
+
+def _load_reviewed_requirement(context: CheckContext, policy: PolicyDecision) -> Requirement:
+    return _load_requirement(context, replace(policy, required_approvers=policy.reviewed_approvers).as_plan())
+
+
+def _build_review_result(context: CheckContext, state: ReadinessState, message: str) -> CheckResult:
+    fix = Fix("Request a review of the unreviewed changes.", reverse("rules:unreviewed_changes"))
+    return CheckResult(CheckName.APPROVERS, state, message, _get_cause(context, "unreviewed_changes"), fix)
 
 
 def _check_notifications(context: CheckContext, requirements: Sequence[Requirement]) -> CheckResult | None:
