@@ -3,6 +3,7 @@
 import pytest
 
 from apps.approvals.rule_lifecycle import create_rule
+from apps.approvals.rules.procedures import list_procedures
 from apps.providers.models import Connection
 from apps.readiness.evaluation import evaluate
 from apps.timeline.audit_log import SYSTEM
@@ -28,6 +29,7 @@ def test_unreviewed_edit_is_reported_only_if_it_costs_an_approval(scenario, has_
     use_playbook(scenario)
     if has_waiver:
         waiver = {"name": "Waiver", "kinds": ["rollback.start"], "severities": ["P0"]}
+        waiver["procedures"] = [playbook.slug for playbook in list_procedures(scenario.organisation.pk)]
         create_rule(scenario.organisation, by=SYSTEM, rule_input=waiver)
     edit_connections(scenario)
 

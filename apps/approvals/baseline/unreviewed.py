@@ -86,7 +86,7 @@ def _describe_effect(changes: Sequence[Entry], waivers: Sequence[Rule], scopes: 
     if first.kind == EntryKind.ENVIRONMENT and first.approved:
         effects.append(f"The rules for {first.approved} environments still apply.")
     if any(not is_production(scope.kind) for scope in connected):
-        effects.append("Runs that use this change need approval as if they were in production.")
+        effects.append("Production's approval rules apply to runs that use this change.")
     return " ".join(effects)
 
 

@@ -26,7 +26,7 @@ def list_changes(request: Request) -> HttpResponse:
 @require_POST
 def request_review(request: Request) -> HttpResponse:
     review.may_request_review(request.person).raise_if_denied()
-    require_recent_sign_in(request, next_url=reverse("rules:unreviewed_changes"), save_form=False)
+    require_recent_sign_in(request, next_url=reverse("rules:unreviewed_changes"))
     changes_hash = request.POST.get("changes_hash", "")
     try:
         pending = review.request_review(request.organisation, by=request.person, changes_hash=changes_hash)
