@@ -226,7 +226,7 @@ def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
     changes = [entry for entry in binding.changes if not (role_selectors and entry.kind == EntryKind.ROLE)]
     groups = group_changes(change.organisation_id, changes)
     if change.action == REVIEW_ACTION:
-        facts += [Fact(group.name, " ".join(group.sentences)) for group in groups]
+        facts += [Fact(group.label, f"{group.name}: {group.description}") for group in groups]
         return [*facts, Fact("Effect", "Waivers and approval rules will treat these changes as approved.")]
     facts += [Fact("Also approves", str(group)) for group in groups]
     return [*facts, Fact("Effect", "Weakens the approval requirements for production changes.")]

@@ -40,7 +40,7 @@ class UnreviewedChangesResponse(rest_api.ResponseSchema):
                 subject_type=item.group.subject_type,
                 subject_id=item.group.subject_id,
                 name=item.group.name,
-                description=" ".join(item.group.sentences),
+                description=item.group.description,
                 effect=item.effect,
                 is_unconfirmed_waiver=item.is_unconfirmed_waiver,
             )

@@ -33,7 +33,7 @@ class ChangeGroup:
     subject_type: str
     subject_id: str
     name: str
-    url: str = ""  # of a playbook's diff
+    diff_urls: dict[int, str] = field(default_factory=dict)  # of a playbook, by revision number
     entries: list[Entry] = field(default_factory=list)
     sentences: list[str] = field(default_factory=list)
 
@@ -41,8 +41,12 @@ class ChangeGroup:
     def label(self) -> str:
         return self.subject_type.capitalize()
 
+    @property
+    def description(self) -> str:
+        return " ".join(self.sentences)
+
     def __str__(self) -> str:
-        return f"{self.name} ({self.subject_type}): {' '.join(self.sentences)}"
+        return f"{self.name} ({self.subject_type}): {self.description}"
 
 
 def group_changes(organisation_id: UUID, changes: Sequence[Entry]) -> list[ChangeGroup]:
@@ -87,9 +91,9 @@ class Describer:
             case EntryKind.ENVIRONMENT | EntryKind.CONNECTION:
                 return ChangeGroup("environment", subject_id, self.scope_names[subject_id])
             case EntryKind.PLAYBOOK:
-                revision = self._list_new_revisions(entry)[-1]
-                url = reverse("playbooks:revision", args=[entry.part, revision.number])
-                return ChangeGroup("playbook", subject_id, revision.playbook__name, url)
+                revisions = self._list_new_revisions(entry)
+                urls = {row.number: reverse("playbooks:revision", args=[entry.part, row.number]) for row in revisions}
+                return ChangeGroup("playbook", subject_id, revisions[-1].playbook__name, urls)
             case _:
                 return ChangeGroup("role", subject_id, self._roles[entry.subject_id].name)
 

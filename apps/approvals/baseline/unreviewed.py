@@ -86,7 +86,7 @@ def _describe_effect(changes: Sequence[Entry], waivers: Sequence[Rule], scopes: 
     if first.kind == EntryKind.ENVIRONMENT and first.approved:
         effects.append(f"The rules for {first.approved} environments still apply.")
     if any(not is_production(scope.kind) for scope in connected):
-        effects.append("Production's approval rules apply to runs that use this change.")
+        effects.append("Approval rules treat the connection as production.")
     return " ".join(effects)
 
 
