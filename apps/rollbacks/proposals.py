@@ -21,7 +21,6 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.vote_consumption import translate_vote_errors
-from apps.approvals.rules.slots import expand_slots
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -42,7 +41,7 @@ from apps.rollbacks import checklists, events, paused_runs, permissions
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Plan, Rollback, Step
-from apps.rollbacks.planning.approval_rules import get_approval_blockers
+from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
@@ -51,17 +50,8 @@ from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_F
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
-from apps.rollbacks.stored_types import Finding
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
-
-UNREVIEWED_WAIVER_MESSAGE = (
-    "This plan needs approval only because of configuration changes that await review. No waiver covers those."
-)
-UNREVIEWED_BLOCKER_MESSAGE = (
-    "No one can approve this plan while configuration changes await review. Have them reviewed and update the plan, or "
-    "have a colleague propose the rollback."
-)
 
 
 class PreparedProposal(NamedTuple):
@@ -203,13 +193,8 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
         raise ApplicationError(
             f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
         )
-    if awaits_review and (blockers.start or not expand_slots(draft.policy_decision.reviewed_approvers)):
-        text = f"{UNREVIEWED_BLOCKER_MESSAGE} {blockers.start}" if blockers.start else UNREVIEWED_WAIVER_MESSAGE
-        return replace(draft, findings=[*draft.findings, Finding(level="warning", text=text, code="awaits_review")])
-    if not blockers.start:
-        return draft
-    warning = Finding(level="warning", text=f"No one can approve this plan. {blockers.start}")
-    return replace(draft, findings=[*draft.findings, warning])
+    warning = build_approval_warning(draft.policy_decision, blockers.start)
+    return replace(draft, findings=[*draft.findings, warning]) if warning else draft
 
 
 @transaction.atomic

@@ -8,7 +8,7 @@ from apps.readiness.evaluation import evaluate
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.approvals.baseline import approve_configuration
-from tests.readiness.breakages import ROLLBACK_STEP, use_playbook
+from tests.readiness.breakages import ROLLBACK_STEP, assign_role, use_playbook
 from tests.rollbacks.conftest import scenario
 
 __all__ = ["scenario"]
@@ -26,6 +26,8 @@ def check_approvers(scenario):
 @pytest.mark.parametrize("has_waiver", [False, True])
 def test_unreviewed_edit_is_reported_only_if_it_costs_an_approval(scenario, has_waiver):
     use_playbook(scenario, f"{{version: 1, slug: custom, name: Custom, steps: [{ROLLBACK_STEP}]}}")
+    assign_role(scenario.ava, "incident-commander")
+    approve_configuration()
     if has_waiver:
         waiver = {"name": "Waiver", "kinds": ["rollback.start"], "severities": ["P0"]}
         create_rule(scenario.organisation, by=SYSTEM, rule_input=waiver)

@@ -54,6 +54,7 @@ from apps.rollbacks.planning.production_reach import (
     would_change,
 )
 from apps.rollbacks.states import RollbackState
+from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM
 
 DUE_MINUTES = 5
@@ -331,6 +332,26 @@ def get_approval_blockers(
         if reason:
             return ApprovalBlockers(start_blocker, step=f"Step {spec['position']} ({spec['name']}): {reason}")
     return ApprovalBlockers(start_blocker, step="")
+
+
+def build_approval_warning(policy_decision: PolicyDecision, start_blocker: str) -> Finding | None:
+    """Return the plan's warning if no one can approve its start, or if it needs approval only until a review."""
+    if not policy_decision.awaits_review:
+        return (
+            Finding(level="warning", text=f"No one can approve this plan. {start_blocker}") if start_blocker else None
+        )
+    if start_blocker:
+        text = (
+            "No one can approve this plan while configuration changes await review. Have them reviewed and update the "
+            f"plan, or have a colleague propose the rollback. {start_blocker}"
+        )
+    elif expand_slots(policy_decision.reviewed_approvers):
+        return None
+    else:
+        text = (
+            "This plan needs approval only because of configuration changes that await review. No waiver covers them."
+        )
+    return Finding(level="warning", text=text, code="awaits_review")
 
 
 def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:
