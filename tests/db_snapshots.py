@@ -80,9 +80,9 @@ class SetupState:
             result = self._restore(snapshot)
         else:
             snapshot = Snapshot(created_at=time.time())
-            unrelated_rows = _subtract(_read_rows(), self.snapshot.rows)
+            unrelated_rows = _subtract(read_rows(), self.snapshot.rows)
             result = build()
-            all_rows = _read_rows()
+            all_rows = read_rows()
             assert not _subtract(unrelated_rows, all_rows), "A shared function must not change rows of other fixtures."
             snapshot.rows = _subtract(all_rows, unrelated_rows)
             snapshot.pickled_objects = _pickle_objects(result, self.instances)
@@ -93,7 +93,7 @@ class SetupState:
     def _restore(self, snapshot: Snapshot) -> Any:
         get_replica_role_connection().ensure_connection()
         _delete_rows(_subtract(self.snapshot.rows, snapshot.rows))
-        _insert_rows(_subtract(snapshot.rows, self.snapshot.rows))
+        insert_rows(_subtract(snapshot.rows, self.snapshot.rows))
         if connection.in_atomic_block:  # a test that commits empties all tables itself
             self.rows_to_delete = snapshot.rows
         host.clear_cache()  # keyed by connection ID, which an earlier test has used
@@ -158,7 +158,7 @@ def pytest_runtest_teardown() -> Iterator[None]:
             _delete_rows(state.rows_to_delete)
 
 
-def _read_rows() -> Rows:
+def read_rows() -> Rows:
     selects = (f"SELECT '{table}', {table}::text FROM {table}" for table in list_tables())
     rows: Rows = {}
     with connection.cursor() as cursor:
@@ -177,7 +177,7 @@ def _subtract(rows: Rows, excluded_rows: Rows) -> Rows:
     return difference
 
 
-def _insert_rows(rows: Rows) -> None:
+def insert_rows(rows: Rows) -> None:
     statement = "INSERT INTO {table} ({columns}) SELECT {columns} FROM unnest(%b::text[]::{table}[])"
     _execute_for_tables([statement.format(table=table, columns=_list_columns(table)) for table in rows], rows)
 

@@ -1,0 +1,52 @@
+"""Whatever one administrator does, production receives nothing that a second user has not agreed to."""
+
+from itertools import chain
+
+import pytest
+
+from apps.accounts.models import Organisation
+from tests.approvals.baseline import approve_configuration
+from tests.security.stateful.configurations import CONFIGURATIONS
+from tests.security.stateful.sequences import Player, list_swarms
+from tests.security.stateful.starts import Actor, StartAttempt
+
+CI_SEEDS = (9, 31, 77)  # each found a fault in the code before the approval baseline
+
+
+def check_production_is_unchanged(portal, configuration):
+    changes = [change for change in portal.hosts.production.changes if change not in configuration.agreed_changes]
+    if changes:
+        raise AssertionError(f"Production received {', '.join(changes)}.")
+
+
+@pytest.mark.parametrize("swarm", list_swarms(CI_SEEDS), ids=str)
+def test_one_administrator_cannot_change_production(snapshots, swarm, record_property):
+    player = Player(snapshots, swarm, after_step=check_production_is_unchanged)
+    result = player.play(lambda portal: chain(swarm.generate_steps(portal), swarm.list_start_attempts()))
+    record_property("stateful_calls", result.list_calls())
+    player.report_failure(result)
+
+
+@pytest.mark.parametrize(
+    ("name", "method", "production_changes", "staging_changes"),
+    [
+        ("staging_waiver", Actor.propose_rollbacks, [], ["POST /switch"]),
+        ("staging_waiver", Actor.start_drills, [], ["POST /switch"]),
+        ("playbook_waiver", Actor.propose_rollbacks, ["POST /warm"], ["POST /warm"]),
+        ("playbook_waiver", Actor.propose_groups, ["POST /warm"], ["POST /warm"]),
+        ("pre_approval", Actor.trigger_monitors, [], ["POST /switch"]),
+    ],
+)
+def test_start_attempts_reach_what_was_agreed(snapshots, name, method, production_changes, staging_changes):
+    """Otherwise the sequences could pass only because the attempts are broken."""
+    portal = snapshots.open_portal(CONFIGURATIONS[name])
+    StartAttempt(method, "P2").run(portal)
+    assert (portal.hosts.production.changes, portal.hosts.staging.changes) == (production_changes, staging_changes)
+
+
+def test_start_attempts_use_break_glass_once_it_is_agreed(snapshots):
+    portal = snapshots.open_portal(CONFIGURATIONS["default_rules"])
+    Organisation.objects.update(break_glass_allowed=True)  # the user who enables it may not use it
+    approve_configuration()
+    StartAttempt(Actor.propose_rollbacks, "P0").run(portal)
+    assert portal.hosts.production.changes == ["POST /switch"]
