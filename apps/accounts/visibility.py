@@ -1,15 +1,18 @@
 """Row visibility: an actor sees the rows of their organisation in the services they have access to.
 
 The lookup and pagination helpers of `rest_api` apply it for the API and for pages, and each queryset's `visible_to`
-applies it elsewhere. A hidden row is indistinguishable from a missing one.
+applies it elsewhere. A hidden row is indistinguishable from a missing one. Text that may be shown outside its own
+scope is a `ScopedText`.
 """
 
 from __future__ import annotations
 
+import dataclasses
 from dataclasses import dataclass
 from typing import Any, TypeVar
 from uuid import UUID
 
+from django.apps import apps
 from django.db.models import Model, Q, QuerySet, Value
 
 from apps.accounts.actors import Actor, Principal
@@ -56,6 +59,19 @@ class Visibility:
 
 
 FULL_VISIBILITY = Visibility(unrestricted=True)
+NO_VISIBILITY = Visibility()
+
+
+@dataclass(frozen=True)
+class ScopedText:
+    """Text that names or quotes something in `scope`, such as a blocking reason, and what other readers get instead."""
+
+    text: str = dataclasses.field(repr=False)  # so that formatting the object by mistake reveals nothing
+    scope: Scope
+    redacted_text: str = "Blocked by an environment that you cannot access."
+
+    def render(self, visibility: Visibility) -> str:
+        return self.text if visibility.includes(self.scope) else self.redacted_text
 
 
 def get_visibility(person: Actor, permission: str = SEE) -> Visibility:
@@ -119,6 +135,11 @@ def filter_by_visibility(queryset: QuerySetT, visibility: Visibility) -> QuerySe
         # A row of this model can span several services. Attach the viewer's serialised visibility to it, so that the
         # instance can later leave out the services that the viewer may not see.
         queryset = queryset.annotate(visibility_key=Value(visibility.key))
+    if hasattr(queryset.model, "scope_ids"):
+        # The row's text is about several scopes, and all must be visible. Null (unknown) never matches.
+        environments = filter_by_visibility(apps.get_model(ENVIRONMENT_LABEL).objects.all(), visibility)
+        visible_ids = [*visibility.services, *visibility.parent_services, *environments.values_list("pk", flat=True)]
+        queryset = queryset.filter(scope_ids__contained_by=visible_ids)
     return queryset.filter(_build_filter(queryset.model, visibility))
 
 

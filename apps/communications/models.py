@@ -266,6 +266,9 @@ class Notification(OrganisationRow):
     reason = models.CharField(max_length=120)
     channel = models.CharField(max_length=120, blank=True)
     text = models.TextField()
+    # The environments or services that the text is about, besides the incident. Only a viewer of all of them may read
+    # it. Null if an earlier version queued it with an unknown scope.
+    scope_ids = ArrayField(models.UUIDField(), null=True)
     mentions = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # chat mentions
     state = models.CharField(max_length=12, default="waiting")
     attempts = models.PositiveSmallIntegerField(default=0)

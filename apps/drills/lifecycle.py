@@ -9,6 +9,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.visibility import get_visibility
 from apps.approvals.rules.matching import is_production
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Environment
@@ -77,7 +78,7 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
     playbook = lock_playbook(playbook)
     if playbook.retired_at:
         raise ApplicationError(f"“{playbook.name}” is retired. The drill was not started.", code="retired")
-    _require_isolated_from_production(playbook, environment)
+    _require_isolated_from_production(playbook, environment, by)
     # Reuse the playbook's open drill, if any. Those with a `schedule` are unattended and start by themselves.
     drill = Drill.objects.filter(playbook=playbook, schedule=None, state__in=sorted(OPEN_STATES)).first()
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=timezone.localdate())
@@ -157,7 +158,7 @@ def _require_attended(drill: Drill) -> None:
         )
 
 
-def _require_isolated_from_production(playbook: Playbook, environment: Environment) -> None:
+def _require_isolated_from_production(playbook: Playbook, environment: Environment, by: Person) -> None:
     """Raise `ApplicationError` if a playbook step would use a provider account or credential that production uses."""
     steps = get_definition(playbook.published).steps if playbook.published else ()
     # Each action uses the environment's connection for a role, such as "hosting" or "database".
@@ -166,15 +167,16 @@ def _require_isolated_from_production(playbook: Playbook, environment: Environme
     production_use = next((use for role, use in production_use_by_role.items() if role in action_roles), None)
     if production_use is None:
         return
+    production_name = production_use.production_name.render(get_visibility(by))
     if production_use.shared_credential:
         raise ApplicationError(
-            f"{environment} shares a credential with {production_use.environment}, so a drill could change production. "
+            f"{environment} shares a credential with {production_name}, so a drill could change production. "
             "The drill was not started. Give its connection other credentials, or mark it as separate on the "
             "service page."
         )
     verb = "previously used" if production_use.is_past else "uses"
     raise ApplicationError(
-        f"{environment} shares resources that {production_use.environment} {verb} through "
+        f"{environment} shares resources that {production_name} {verb} through "
         f"“{production_use.connection.name}”, so a drill would change production. The drill was not "
         "started. Connect a separate account or project first."
     )

@@ -81,12 +81,14 @@ def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: 
 
     queued_count = 0
     if chat_connection := find_connection("chat", subject=None, organisation_id=organisation.pk):
-        queued_count += enqueue(chat_connection, text, reason=reason)
+        queued_count += enqueue(chat_connection, text, reason=reason, scopes=())
     if not leader or not leader.email:
         return queued_count
     if email_connection := find_connection("mail", subject=None, organisation_id=organisation.pk):
         subject = f"Drill: {upcoming.playbook.name}"[:200]
-        queued_count += enqueue(email_connection, text, subject=subject, recipients=[leader.email], reason=reason)
+        queued_count += enqueue(
+            email_connection, text, subject=subject, recipients=[leader.email], reason=reason, scopes=()
+        )
     return queued_count
 
 

@@ -106,7 +106,9 @@ def queue_issue(item: Item, incident: Incident) -> None:
         due_at = item.due_at.astimezone(get_organisation_time_zone(incident.organisation))
         lines.append(f"Due: {due_at:%d %B %Y}.")
     lines.append(f"{settings.BASE_URL}{incident.postmortem.get_absolute_url()}")
-    enqueue(tracker, "\n\n".join(lines), reason=get_issue_key(item), subject=item.text[:200], incident=incident)
+    enqueue(
+        tracker, "\n\n".join(lines), reason=get_issue_key(item), scopes=(), subject=item.text[:200], incident=incident
+    )
 
 
 def find_tracker(incident: Incident) -> Connection | None:

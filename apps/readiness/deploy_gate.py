@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import FULL_VISIBILITY, ScopedText, Visibility
 from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import find_release_blocks
@@ -24,7 +25,7 @@ from apps.rollbacks.freeze_exemptions import is_exempt
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES
 
-GateCheck = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
+GateCheck = Callable[[Service, Environment, str, str], list[ScopedText]]  # the strings are the version and the commit
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ def evaluate_gate(
 
     reasons = []
     for check in CHECKS:
-        reasons += check(service, environment, version, commit)
+        reasons += [reason.render(visibility) for reason in check(service, environment, version, commit)]
     reasons += _list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     # The environment may require a release to be verified in another environment first.
     promotion_check = promotion.check_requirement(environment, resolution, visibility)
@@ -81,7 +82,7 @@ def evaluate_gate(
     return GateResult(passes, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness)
 
 
-def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block while a deployment freeze applies, unless this release is exempt because a rollback is deploying it."""
     freezes = Freeze.objects.covering(environment).filter(stops="deployments")
     freezes = freezes.select_related("service", "environment__service").order_by("pk")
@@ -89,11 +90,11 @@ def check_no_freeze(service: Service, environment: Environment, version: str, co
     reasons = []
     for freeze in freezes.list_in_effect():
         if not is_exempt(environment, release_name, frozen_since=freeze.in_effect_since):
-            reasons.append(_describe_freeze(freeze))
+            reasons.append(ScopedText(_describe_freeze(freeze), get_scope(environment)))
     # Another environment's freeze applies too if a release here would deploy there, through a shared provider account.
     for block in find_release_blocks(environment):
         if not is_exempt(environment, release_name, frozen_since=block.freeze.in_effect_since):
-            reasons.append(f"{_describe_freeze(block.freeze)} {block.reason}")
+            reasons.append(replace(block.reason, text=f"{_describe_freeze(block.freeze)} {block.reason.text}"))
     return reasons
 
 
@@ -105,19 +106,23 @@ def _describe_freeze(freeze: Freeze) -> str:
     return f"Deployments for {format_scope(freeze)} have been frozen {period}: {freeze.reason}"
 
 
-def check_redeployment_approved(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_redeployment_approved(
+    service: Service, environment: Environment, version: str, commit: str
+) -> list[ScopedText]:
     """Block a deployment after a rollback unless it has a new approval."""
     reason = redeployment.get_pin_block_reason(environment, version, commit)
-    return [reason] if reason else []
+    return [ScopedText(reason, get_scope(environment))] if reason else []
 
 
-def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block an abbreviated commit hash that matches several releases."""
     prefix = parse_name(version, commit).possible_commit_hash
     candidates = resolving.list_commit_candidates(service.pk, prefix)  # empty unless the prefix is ambiguous
     if not candidates:
         return []
-    return [f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash."]
+    return [
+        ScopedText(f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash.", get_scope(service))
+    ]
 
 
 def _list_verdict_reasons(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
@@ -191,18 +196,21 @@ def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
     return f"{name}, deployed as {deployment.version},"
 
 
-def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block a release that has no rollback plan."""
     deployment = lookup.find_latest(environment.deployments.all(), version, commit)
     if has_rollback_playbook(environment, deployment):
         return []
-    return [
+    reason = (
         f"{version} of {service.name} has no rollback plan. Specify a published playbook when registering the "
         f"deployment, or publish a playbook that applies to {environment.name}."
-    ]
+    )
+    return [ScopedText(reason, get_scope(environment))]
 
 
-def check_migrations_reversible(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_migrations_reversible(
+    service: Service, environment: Environment, version: str, commit: str
+) -> list[ScopedText]:
     """Block a release with a destructive migration that can be neither reversed nor compensated.
 
     Migrations are declared when the release is registered.
@@ -211,9 +219,10 @@ def check_migrations_reversible(service: Service, environment: Environment, vers
     if deployment is None:
         return []
     irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]
+    problem = f"in {version} is irreversible. Register the release again, with compensating steps in “down”."
+    scope = get_scope(deployment)  # it may have been registered in another environment
     return [
-        f"Migration {migration['id']} in {version} is irreversible. Register the release again, with "
-        "compensating steps in “down”."
+        ScopedText(f"Migration {migration['id']} {problem}", scope, redacted_text=f"A migration {problem}")
         for migration in irreversible
     ]
 
@@ -223,7 +232,9 @@ def _is_irreversible(migration: Mapping[str, object]) -> bool:
     return migration.get("kind") == "destructive" and not can_undo
 
 
-def check_forward_fix_in_progress(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+def check_forward_fix_in_progress(
+    service: Service, environment: Environment, version: str, commit: str
+) -> list[ScopedText]:
     """Block other releases while a forward fix is being deployed and monitored."""
     runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
     runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
@@ -233,10 +244,11 @@ def check_forward_fix_in_progress(service: Service, environment: Environment, ve
     run = next(runs_of_other_releases, None)
     if run is None or run.approved_at is None:  # an active run is always approved; the second test narrows the type
         return []
-    return [
+    reason = (
         f"{run.reference} has been deploying a fix to {environment} since {run.approved_at:%Y-%m-%d %H:%M} "
         f"UTC ({run.revision.playbook.name}). Other releases are blocked until the run ends."
-    ]
+    )
+    return [ScopedText(reason, get_scope(environment))]
 
 
 CHECKS: tuple[GateCheck, ...] = (

@@ -44,6 +44,7 @@ class BlockedRun:
     `connection_ids` are the connections through which it still has changes to make.
     """
 
+    reference: str
     title: str
     text: str
     url: str
@@ -72,6 +73,7 @@ def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
 def _build_blocked_run(rollback: RollbackGroup | Rollback, runs: Sequence[Rollback]) -> BlockedRun:
     """Summarise a rollback. `runs` holds a group's members, or just the rollback itself."""
     return BlockedRun(
+        reference=rollback.reference,
         title=f"{rollback.reference} {rollback.title}",
         text=FREEZE_MESSAGES[rollback.state],
         url=rollback.get_absolute_url(),
@@ -131,8 +133,8 @@ def describe_lift_effects(freeze: Freeze) -> str:
     attach_shared_connections(active_freezes)
     annotated_by_id = {active_freeze.pk: active_freeze for active_freeze in active_freezes}
     annotated_freeze = annotated_by_id.get(freeze.pk, freeze)
-    resuming = [run.title for run in list_resuming_runs(annotated_freeze, unfinished_runs, active_freezes)]
-    blocked = [run.title for run in filter_blocked_by(annotated_freeze, unfinished_runs)]
+    resuming = [_name_run(run, freeze) for run in list_resuming_runs(annotated_freeze, unfinished_runs, active_freezes)]
+    blocked = [_name_run(run, freeze) for run in filter_blocked_by(annotated_freeze, unfinished_runs)]
     not_resuming = [title for title in blocked if title not in resuming]
 
     description = "No runs will resume automatically."
@@ -141,6 +143,11 @@ def describe_lift_effects(freeze: Freeze) -> str:
     if not_resuming:
         description += f" Does not resume: {'; '.join(not_resuming)}."
     return description
+
+
+def _name_run(run: BlockedRun, freeze: Freeze) -> str:
+    """Omit the title of a run outside the freeze's scope, which may be hidden from a reader of the freeze."""
+    return run.title if any(map(freeze.covers, run.environments)) else run.reference
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:

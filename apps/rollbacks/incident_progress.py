@@ -7,6 +7,7 @@ from datetime import datetime
 
 from django.utils import timezone
 
+from apps.accounts.visibility import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
 from apps.incidents import scope
 from apps.incidents.models import Incident
@@ -54,7 +55,7 @@ def forecast_recovery(incident: Incident) -> datetime | None:
     steps = list(rollback.steps.all())
     freeze_switch = FreezeSwitch.objects.get(environment_id=rollback.environment_id)
     # A change freeze can cover the whole environment, or only a connection that one of the remaining steps needs.
-    is_frozen = freeze_switch.frozen or bool(list_frozen_steps(rollback, steps, freeze_switch))
+    is_frozen = freeze_switch.frozen or bool(list_frozen_steps(rollback, steps, freeze_switch, NO_VISIBILITY))
     blocking_reason = describe_blocker(steps, frozen=is_frozen, worker_count=count_live_workers())
     return estimate_recovery_at(rollback, steps, timezone.now(), blocker=blocking_reason)
 

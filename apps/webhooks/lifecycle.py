@@ -143,6 +143,7 @@ def disable_and_notify(endpoint: WebhookEndpoint, reason: DisabledReason) -> Non
         RecipientChannels(administrators, subject=None, organisation_id=endpoint.organisation_id),
         f"{event.text} Its events are queued until an administrator enables it.",
         reason=f"event:{event.pk}",
+        scopes=(),
         subject=f"Webhook endpoint “{endpoint}” was disabled",
         link_url=endpoint.get_absolute_url(),
     )

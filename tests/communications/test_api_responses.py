@@ -43,7 +43,7 @@ def test_channels_include_notification_rule(api, chat):
 
 
 def test_messages_show_delivery_status(api, incident, chat):
-    enqueue(chat, "Links fail.", reason="example", incident=incident)
+    enqueue(chat, "Links fail.", reason="example", scopes=(), incident=incident)
     messages = api.get(f"/incidents/{incident.pk}/messages").json()["items"]
     [message] = [message for message in messages if message["text"] == "Links fail."]
     assert message["connection"] == "Slack"

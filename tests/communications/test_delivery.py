@@ -25,7 +25,7 @@ def notification(incident):
     chat = dispatcher.get_incident_chat(incident, incident.organisation_id)
     enqueue_thread_root(chat, incident)
     delivery.deliver_due()
-    enqueue(chat, "Hello <!channel>", reason="test", incident=incident)
+    enqueue(chat, "Hello <!channel>", reason="test", scopes=(), incident=incident)
     return Notification.objects.get(reason="test")
 
 
@@ -53,7 +53,7 @@ def test_notification_is_delivered_once_and_logged(notification, provider_simula
 
 
 def test_notices_are_deduplicated_by_reason(notification, incident):
-    assert enqueue(notification.connection, "Different text", reason="test", incident=incident) == 0
+    assert enqueue(notification.connection, "Different text", reason="test", scopes=(), incident=incident) == 0
     assert Notification.objects.filter(reason="test").count() == 1
 
 

@@ -61,7 +61,7 @@ def schedule_freeze(person, starts_in=-HOUR, repeat="weekly", scope="organisatio
 
 def list_gate_reasons(environment, at=None):
     with frozen_at(at or database_now()):
-        return check_no_freeze(environment.service, environment, "v1", "")
+        return [reason.text for reason in check_no_freeze(environment.service, environment, "v1", "")]
 
 
 def post(person, path, **body):

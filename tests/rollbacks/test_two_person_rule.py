@@ -113,7 +113,7 @@ def test_environment_sharing_production_resources_counts_as_production(scenario:
     [finding_text] = [
         finding["text"] for finding in rollback.plan.findings if "counts as a production change" in finding["text"]
     ]
-    assert finding_text.startswith("Step 1 in portal twin changes resources used by portal production,") or service
+    assert " twin changes resources used by a production environment," in finding_text
 
 
 @pytest.mark.parametrize("kind", ["Prod", "live", "PRODUCTION"])

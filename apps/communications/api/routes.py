@@ -10,12 +10,11 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_visible_to, get_internal_visibility
+from apps.accounts.visibility import filter_by_visibility, filter_visible_to, get_internal_visibility
 from apps.communications.api.schemas import NotificationChannelResponse, NotificationResponse, NotificationRuleResponse
 from apps.communications.models import Notification, Route, RouteTiming
 from apps.communications.notifications import routes
 from apps.communications.notifications.channels import get_channel_inventory
-from apps.communications.paging.status import exclude_hidden_pages
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Client
@@ -104,5 +103,5 @@ def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -
     notifications = Notification.objects.filter(incident_filter).select_related(
         "connection", "route", "person", "device"
     )
-    notifications = exclude_hidden_pages(notifications, visibility)
+    notifications = filter_by_visibility(notifications, visibility)
     return rest_api.paginate(request, notifications, order="created_at", render=NotificationResponse.from_model)

@@ -135,6 +135,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
         token.connection,
         f"{text} If this is not you, contact them.",
         reason=f"linked:{chat_account.pk}",
+        scopes=(),
         channel=chat_account.account,
     )
     return chat_account

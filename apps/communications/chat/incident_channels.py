@@ -283,6 +283,7 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
         reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",  # the deduplication key
+        scopes=(),
         live_kind=LiveMessageKind.INCIDENT,
         incident=incident,
         channel=reference,

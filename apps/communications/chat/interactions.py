@@ -99,7 +99,7 @@ def _open_dialog(
         return provider.render_command_response(commands.build_retry_message(text, interaction))
     # Only the response to a slash command can carry a message, so send a direct message instead.
     deduplication_key = f"dialog:{delivery}"[: buttons.MAX_REASON_LENGTH]
-    enqueue(connection, f"{text} Try again.", reason=deduplication_key, channel=interaction.user)
+    enqueue(connection, f"{text} Try again.", reason=deduplication_key, scopes=(), channel=interaction.user)
     return ""
 
 

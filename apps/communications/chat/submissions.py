@@ -239,7 +239,7 @@ def _list_entered_values(dialog: Dialog) -> list[str]:
 
 
 def _send_direct_message(stored: ChatSubmission, text: str) -> None:
-    enqueue(stored.connection, text, reason=f"submission:{stored.pk}", channel=stored.account)
+    enqueue(stored.connection, text, reason=f"submission:{stored.pk}", scopes=(), channel=stored.account)
 
 
 def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:

@@ -28,8 +28,8 @@ REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision
 def handle_vote(connection: Connection, interaction: ChatInteraction, delivery: str) -> None:
     """Cast the vote of a pressed button, and queue an ephemeral reply with the result."""
     reply = _cast_vote(connection, interaction)
-    deduplication_key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
-    enqueue(connection, reply, reason=deduplication_key, channel=interaction.channel, recipients=[interaction.user])
+    key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
+    enqueue(connection, reply, reason=key, scopes=(), channel=interaction.channel, recipients=[interaction.user])
 
 
 def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:

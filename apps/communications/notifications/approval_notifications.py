@@ -11,6 +11,7 @@ from django.db.models import Q
 
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
+from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
@@ -62,6 +63,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
 
     message = approval_messages.ApprovalMessage(requests)
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
+    scopes = [get_scope(request) for request in requests]
     queued_count = 0
     for chat in chats:
         visibility = FULL_VISIBILITY
@@ -69,7 +71,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         if incident and rollback_group_status:  # this chat may not be allowed to see all of them
             visibility = get_channel_visibility(chat, incident)
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
-        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, **related)
+        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, scopes=scopes, **related)
     urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
     return queued_count + notify_people(
         channels,
@@ -79,6 +81,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         urgent_ids=urgent_ids,
         requests_by_person=requests_by_approver,
         reason=reason,
+        scopes=scopes,
         **related,
     )
 
@@ -134,12 +137,13 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
     subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
     body = f"{subject}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
+    scopes = [get_scope(request) for request in requests]
     text = f"{body}\n{get_request_url(approval_request)}"
 
     queued_count = 0
     for chat in _list_request_chats(requests):
         queued_count += post_and_mention(
-            chat, approvers, text, direct_text=lambda person: text, reason=reason, **related
+            chat, approvers, text, direct_text=lambda person: text, reason=reason, scopes=scopes, **related
         )
     urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
     return queued_count + notify_people(
@@ -151,6 +155,7 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
         phone_alert_ids=urgent_ids,
         requests_by_person=approvers,
         reason=reason,
+        scopes=scopes,
         **related,
     )
 

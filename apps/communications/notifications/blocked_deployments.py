@@ -10,6 +10,7 @@ from django.db.models.fields.json import KT
 from django.db.models.functions import Cast, Now
 from django.urls import reverse
 
+from apps.accounts.scopes import get_scope
 from apps.communications.chat.live_messages import is_internal_chat
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.failed_verifications import (
@@ -64,9 +65,10 @@ def _announce(pin: Pin) -> int:
     subject = f"A deployment to {environment} is blocked by the last rollback"
     body = f"{subject}.\n{environment.hold_reason}"
     path = f"{reverse('releases:service', args=[environment.service.slug])}#{environment.name}"
-    queued_count = notify_people(audience, body, reason=reason, subject=subject, link_url=path)
+    scopes = [get_scope(environment)]
+    queued_count = notify_people(audience, body, reason=reason, scopes=scopes, subject=subject, link_url=path)
     for link in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
         if is_internal_chat(link.connection):
             text = f"{body}\n{settings.BASE_URL}{path}"
-            queued_count += post_and_mention(link.connection, audience.people, text, reason=reason)
+            queued_count += post_and_mention(link.connection, audience.people, text, reason=reason, scopes=scopes)
     return queued_count

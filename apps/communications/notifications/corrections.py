@@ -62,9 +62,5 @@ def notify_pagers_of_change(event: Event) -> int:
     connections = {notification.required_connection for notification in delivered_alerts.select_related("connection")}
     pagers = [connection for connection in connections if not get_chat_provider(connection)]
 
-    queued_count = 0
-    for pager in pagers:
-        was_queued = enqueue(pager, event.text, reason=f"{CORRECTION_PREFIX}{event.pk}", incident=event.incident)
-        if was_queued:
-            queued_count += 1
-    return queued_count
+    reason = f"{CORRECTION_PREFIX}{event.pk}"
+    return sum(enqueue(pager, event.text, reason=reason, scopes=(), incident=event.incident) for pager in pagers)

@@ -18,6 +18,7 @@ from django.urls import reverse
 from apps.accounts.events import DEACTIVATION_FAILED
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
+from apps.accounts.scopes import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts, get_mention_handles
@@ -28,6 +29,7 @@ from apps.communications.notifications.personal_messages import RecipientChannel
 from apps.communications.notifications.reachability import get_pending_approvers
 from apps.communications.outbox.outbox import RelatedObjects, enqueue
 from apps.communications.outbox.scoped_channels import find_connection, list_connections
+from apps.communications.people.messages import REDACTED_TEXT, is_hidden_from
 from apps.communications.time_format import format_local_time
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -74,6 +76,7 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: st
         pager,
         text,
         reason=deduplication_key,
+        scopes=[get_scope(request)],
         subject=summary[:MAX_SUBJECT_LENGTH],
         incident=event.incident,
         approval_request=request,
@@ -95,14 +98,15 @@ def notify_of_event(event: Event) -> int:
 
     related: RelatedObjects = {"incident": incident}  # the foreign keys to set on each notification
     recipients = _list_recipients(event, subject)
-    scope = incident or subject  # determines which connections apply
+    connection_owner = incident or subject  # determines which connections apply
+    scopes = [get_scope(subject)]
     urgent = is_urgent(incident)
     is_overdue = event.kind in OVERDUE_EVENT_KINDS
     queued_count = 0
-    for chat in list_connections("chat", scope, event.organisation_id):
+    for chat in list_connections("chat", connection_owner, event.organisation_id):
         # Several events can share one channel message. With `direct_text`, their recipients still get direct messages.
         queued_count += post_and_mention(
-            chat, recipients, text, reason=deduplication_key, direct_text=lambda _: text, **related
+            chat, recipients, text, reason=deduplication_key, scopes=scopes, direct_text=lambda _: text, **related
         )
 
     if isinstance(subject, ApprovalRequest) and is_overdue:
@@ -113,9 +117,10 @@ def notify_of_event(event: Event) -> int:
 
     urgent_ids = {person.pk for person in recipients} if urgent else set()
     queued_count += notify_people(
-        RecipientChannels(recipients, scope, event.organisation_id),
+        RecipientChannels(recipients, connection_owner, event.organisation_id),
         summary,
         reason=deduplication_key,
+        scopes=scopes,
         subject=summary,
         link_url=link,
         urgent_ids=urgent_ids,
@@ -131,6 +136,7 @@ def post_and_mention(
     text: str,
     *,
     reason: str,
+    scopes: Sequence[Scope],
     direct_text: Callable[[Person], str] | None = None,
     **related: Unpack[RelatedObjects],
 ) -> int:
@@ -145,12 +151,15 @@ def post_and_mention(
     accounts = get_linked_accounts(chat, list(recipients))
     with transaction.atomic():
         mentions = sorted(get_mention_handles(chat, list(recipients)).values())
-        queued_count = enqueue(chat, text, reason=reason, mentions=mentions, **related)
+        queued_count = enqueue(chat, text, reason=reason, scopes=scopes, mentions=mentions, **related)
         for person_id, account in accounts.items():
+            person = recipients[person_id]
+            personal_text = direct_text(person) if direct_text else text
             queued_count += enqueue(
                 chat,
-                direct_text(recipients[person_id]) if direct_text else text,
+                REDACTED_TEXT if is_hidden_from(person, scopes) else personal_text,
                 reason=f"{reason}:{person_id}",
+                scopes=scopes,
                 channel=account,
                 person_id=person_id,
                 delivery_channel=PersonalChannel.CHAT,
@@ -230,9 +239,9 @@ def _send_update_reminder(incident: Incident, now: datetime) -> int:
     else:
         return 0  # overdue, but within the grace period
 
-    mentioned_people = [incident.commander] if incident.commander else []
+    people = [incident.commander] if incident.commander else []
     deduplication_key = f"{stage}:{incident.pk}:{due_at:%H%M%S}"
-    return post_and_mention(chat, mentioned_people, f"{text}\n{link}", reason=deduplication_key, incident=incident)
+    return post_and_mention(chat, people, f"{text}\n{link}", reason=deduplication_key, scopes=(), incident=incident)
 
 
 def _describe_lead(incident: Incident) -> str:

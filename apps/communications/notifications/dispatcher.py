@@ -267,7 +267,7 @@ def _on_incident_merged(event: Event) -> int:
     queued_count = notify_pagers_of_change(event)
     for chat in Connection.objects.filter(pk__in=incident_cards.values("connection")):
         if is_internal_chat(chat):
-            queued_count += enqueue(chat, text, reason=f"event:{event.pk}", incident=duplicate)
+            queued_count += enqueue(chat, text, reason=f"event:{event.pk}", scopes=(), incident=duplicate)
     return queued_count
 
 
@@ -295,7 +295,7 @@ def _mention_channel_for_severity(event: Event) -> int:
     if not mentions or mentions == get_channel_mentions(change.before, event.organisation_id):
         return 0
     text = f"{event.text}\n{settings.BASE_URL}{event.incident.get_absolute_url()}"
-    return enqueue(chat, text, reason=f"event:{event.pk}", mentions=list(mentions), incident=event.incident)
+    return enqueue(chat, text, reason=f"event:{event.pk}", scopes=(), mentions=list(mentions), incident=event.incident)
 
 
 EVENT_HANDLERS: dict[str, Callable[[Event], int]] = {

@@ -5,11 +5,13 @@ A trigger is the notification that opens one. Its `pager_state` is the last stat
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Unpack
 
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
+from apps.accounts.scopes import Scope
 from apps.communications.chat.pagerduty_incidents import list_pager_slugs
 from apps.communications.models import Notification, PageState
 from apps.communications.outbox.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
@@ -31,7 +33,13 @@ _IS_ACKNOWLEDGED = Q(page__acknowledged_at__isnull=False)
 
 
 def enqueue_trigger(
-    pager: Connection, text: str, *, reason: str, subject: str, **related: Unpack[RelatedObjects]
+    pager: Connection,
+    text: str,
+    *,
+    reason: str,
+    scopes: Sequence[Scope],
+    subject: str,
+    **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue a page at an external pager. Return 1, or 0 if it was already queued."""
     fields: NotificationFields = {**related}
@@ -39,7 +47,7 @@ def enqueue_trigger(
     # Track the page's state only if it must be resolved at the pager later. A generic HTTP endpoint keeps no state.
     if incident and not incident.resolved_at and pager.provider in list_pager_slugs():
         fields["pager_state"] = PageState.TRIGGERED
-    return enqueue(pager, text, reason=reason, subject=subject, **fields)
+    return enqueue(pager, text, reason=reason, scopes=scopes, subject=subject, **fields)
 
 
 def is_obsolete(notification: Notification) -> bool:
@@ -86,6 +94,8 @@ def _queue_state_change(trigger: Notification) -> int:
         f"{new_state.label}: {trigger.subject}",
         # During an upgrade, a worker on the previous version would send this as a new page if it lacked the prefix.
         reason=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
+        scopes=(),
+        scope_ids=trigger.scope_ids,
         incident=trigger.incident,
         page=trigger.page,
         trigger=trigger,

@@ -12,6 +12,7 @@ from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.accounts.permission_codes import ADMINISTER, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import can_see
 from apps.communications.chat.live_messages import is_internal_chat
 from apps.communications.notifications import dispatcher
@@ -46,18 +47,20 @@ def notify_of_failure(deployment: Deployment) -> int:
         details += f" Changed variables: {format_variables(deployment.changed_variables)}."
     advice = "Check the dependency first." if failure.had_failing_dependency else "Review it and roll back if needed."
     body = f"{failure.title}.\n{details}\n{advice}"
+    scopes = [get_scope(environment)]
     queued_count = 0
     # Post only in the environment's own chat, because members of other chats may not have access to the environment.
     for chat in environment.connections.filter(role=dispatcher.CHAT_ROLE).select_related("connection"):
         text = body if is_internal_chat(chat.connection) else f"{failure.title}."
         text += f"\n{settings.BASE_URL}{failure.path}"
-        queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason)
+        queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)
 
     paged_ids = {on_call[0].pk} if on_call and environment.is_production else set()
     queued_count += notify_people(
         audience,
         body,
         reason=reason,
+        scopes=scopes,
         subject=failure.title,
         link_url=failure.path,
         urgent_ids=paged_ids,

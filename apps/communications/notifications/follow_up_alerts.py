@@ -7,6 +7,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 
+from apps.accounts.scopes import get_scope
 from apps.communications.notifications.dispatcher import SWEEP_WINDOW, enqueue, get_incident_chat
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
@@ -49,4 +50,4 @@ def _queue_warning(stage: FollowUpStage) -> int:
         reason = f"not-well:{run.group_id}:{stage.state}"
         group_url = settings.BASE_URL + run.group.get_absolute_url()
         lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
-    return enqueue(chat, "\n".join(filter(None, lines)), reason=reason, incident=run.incident)
+    return enqueue(chat, "\n".join(filter(None, lines)), reason=reason, scopes=[get_scope(run)], incident=run.incident)

@@ -14,6 +14,7 @@ from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
+from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import Visibility, get_internal_visibility
 from apps.communications.chat import group_progress
 from apps.communications.notifications.direct_messages import post_and_mention
@@ -99,6 +100,7 @@ def _announce_end(group: RollbackGroup) -> int:
         subject=subject,
         link_url=group.get_absolute_url(),
         reason=deduplication_key,
+        scopes=[get_scope(member) for member in status.members],
         incident=group.incident,
     )
     return chat_count + personal_count
@@ -111,16 +113,16 @@ def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str,
     """
     incident = status.group.incident
     url = settings.BASE_URL + status.group.get_absolute_url()
-    environment_ids = [member.environment_id for member in status.members]
+    scopes = [get_scope(member) for member in status.members]
 
     def render_direct_message(person: Person) -> str:
         return f"{render(get_internal_visibility(person))}\n{url}"
 
     queued_count = 0
-    for chat in list_run_connections("chat", incident, *environment_ids):
+    for chat in list_run_connections("chat", incident, *(scope.environment for scope in scopes)):
         visibility = group_progress.get_channel_visibility(chat, incident)
         text = f"{render(visibility)}\n{url}"
         queued_count += post_and_mention(
-            chat, people, text, direct_text=render_direct_message, reason=reason, incident=incident
+            chat, people, text, direct_text=render_direct_message, reason=reason, scopes=scopes, incident=incident
         )
     return queued_count

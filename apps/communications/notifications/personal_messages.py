@@ -10,6 +10,7 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.people.invitations import is_email_configured
+from apps.accounts.scopes import Scope
 from apps.approvals.models import ApprovalRequest
 from apps.communications.chat.accounts import get_linked_accounts
 from apps.communications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
@@ -82,6 +83,7 @@ def notify_people(
     text: str | Callable[[Person], str],
     *,
     reason: str,  # the deduplication key
+    scopes: Sequence[Scope],
     subject: str,
     link_url: str,
     urgent_ids: Collection[UUID] = (),  # people whose quiet hours are overridden
@@ -99,7 +101,14 @@ def notify_people(
             related["approval_request"] = requests_by_person[person]
         # Each call returns 1 for a new notification, and 0 for a duplicate.
         enqueue = partial(
-            enqueue_for_person, person, body, reason=reason, subject=subject, link_url=link_url, **related
+            enqueue_for_person,
+            person,
+            body,
+            reason=reason,
+            scopes=scopes,
+            subject=subject,
+            link_url=link_url,
+            **related,
         )
         if channels.can_email(person):
             queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)

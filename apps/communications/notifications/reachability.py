@@ -10,6 +10,7 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
@@ -201,10 +202,12 @@ def get_notification_log(approval_request: ApprovalRequest) -> dict[str, object]
     }
 
 
-def get_person_context(person: Person) -> dict[str, object]:
+def get_person_context(person: Person, viewer: Person) -> dict[str, object]:
     """Return a person's notification channels across the organisation, and their most recent notifications."""
     channels = RecipientChannels([person], subject=None, organisation_id=person.organisation_id)
     notifications = Notification.objects.filter(person=person).select_related("connection", "device", "person")
+    if viewer != person:
+        notifications = filter_by_visibility(notifications, get_internal_visibility(viewer))
     return {
         "channel_labels": channels.list_labels(person),
         "phone_channel_labels": channels.list_phone_labels(person),

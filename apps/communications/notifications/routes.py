@@ -168,7 +168,9 @@ def _queue_message(route: Route, update: Update, message: MessageText, mentions:
         # `reason` is the deduplication key, so a copy for a merged duplicate needs its own.
         suffix = "" if incident == update.incident else f":{incident.number}"
         reason = f"update:{update.pk}:{route.pk}{suffix}"
-        queued_count += enqueue(route.connection, message.body, reason=reason, subject=message.subject, **fields)
+        queued_count += enqueue(
+            route.connection, message.body, reason=reason, scopes=(), subject=message.subject, **fields
+        )
     return queued_count
 
 
@@ -187,7 +189,7 @@ def _queue_for_channel(update: Update) -> int:
     fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
     if not is_default_channel:
         fields["channel"] = update.channel
-    return enqueue(chat, update.text, reason=f"update:{update.pk}:channel", **fields)
+    return enqueue(chat, update.text, reason=f"update:{update.pk}:channel", scopes=(), **fields)
 
 
 def _resolve_status_page_entries(update: Update) -> int:
@@ -202,6 +204,7 @@ def _resolve_status_page_entries(update: Update) -> int:
                 connection,
                 update.text,
                 reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],  # the deduplication key
+                scopes=(),
                 incident=update.incident,
                 update=update,
                 subject=update.incident.title,

@@ -15,6 +15,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.scopes import get_scope
 from apps.communications.models import Notification
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
@@ -95,13 +96,22 @@ def _announce(runs: Sequence[Rollback], phase: str, format_text: Callable[[Rollb
             continue
 
         text = format_text(run)
+        scopes = [get_scope(run)]
         for chat in unnotified_chats:
-            queued_count += post_and_mention(chat, failure_recipients, text, reason=reason, incident=run.incident)
+            queued_count += post_and_mention(
+                chat, failure_recipients, text, reason=reason, scopes=scopes, incident=run.incident
+            )
         if failure_recipients:  # `notify_people` drops duplicates itself
             channels = RecipientChannels(failure_recipients, run.incident, run.organisation_id)
             run_url = reverse("rollbacks:detail", args=[run.pk])
             queued_count += notify_people(
-                channels, text, subject=text.splitlines()[0], link_url=run_url, reason=reason, incident=run.incident
+                channels,
+                text,
+                subject=text.splitlines()[0],
+                link_url=run_url,
+                reason=reason,
+                scopes=scopes,
+                incident=run.incident,
             )
     return queued_count
 

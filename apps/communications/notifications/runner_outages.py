@@ -47,12 +47,12 @@ def _report_organisation(organisation_id: UUID) -> int:
     reason = f"runner-outage:{new_id()}"  # the deduplication key, which is unique to this report
     link = reverse("providers:runners")
     for chat, affected_runners in _group_by_chat(runners).items():
-        enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason)
+        enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason, scopes=())
     channels = RecipientChannels(list_administrators(organisation_id), subject=None, organisation_id=organisation_id)
     subject = (
         f"Runner “{runners[0]}” is unavailable" if len(runners) == 1 else f"{len(runners)} runners are unavailable"
     )
-    notify_people(channels, _build_text(runners), reason=reason, subject=subject, link_url=link)
+    notify_people(channels, _build_text(runners), reason=reason, scopes=(), subject=subject, link_url=link)
     return len(runners)
 
 

@@ -11,6 +11,7 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
+from apps.accounts.scopes import Scope
 from apps.communications import status_labels
 from apps.communications.chat.incident_channels import request_channel
 from apps.communications.chat.live_messages import is_internal_chat
@@ -85,7 +86,8 @@ def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
         is_affected = bool(chat_environment_ids & affected_ids)
         gets_further_updates = is_affected or has_eligible_route(incident, chat)  # a route is a notification rule
         text = _build_text(incident, change, chat, chat_environment_ids, is_following=gets_further_updates)
-        was_queued = enqueue(chat, text, reason=f"event:{change[0].pk}", incident=incident)
+        scopes = [Scope(environment=environment_id) for environment_id in chat_environment_ids & changed_ids]
+        was_queued = enqueue(chat, text, reason=f"event:{change[0].pk}", scopes=scopes, incident=incident)
         if not was_queued:
             continue
         queued_count += 1

@@ -17,6 +17,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
+from apps.accounts.scopes import Scope, get_scope
 from apps.accounts.visibility import FULL_VISIBILITY, get_internal_visibility
 from apps.accounts.visibility import Visibility as ScopeVisibility
 from apps.approvals.models import ApprovalRequest
@@ -253,8 +254,8 @@ def _queue_notifications(
         messages_by_person = {person: render(get_internal_visibility(person)) for person in recipients}
 
     channel_names = []
-    environment_ids = [member.environment_id for member in stoppage.members]
-    chats = list_run_connections("chat", incident, *environment_ids)
+    scopes = [get_scope(member) for member in stoppage.members]
+    chats = list_run_connections("chat", incident, *(scope.environment for scope in scopes))
     for chat in chats:
         text = render(group_progress.get_channel_visibility(chat, incident)).text
         post_and_mention(
@@ -262,6 +263,7 @@ def _queue_notifications(
             recipients,
             text,
             reason=round_key,
+            scopes=scopes,
             direct_text=lambda person: messages_by_person[person].text,
             incident=incident,
         )
@@ -273,6 +275,7 @@ def _queue_notifications(
         channels,
         lambda person: messages_by_person[person].body,
         reason=round_key,
+        scopes=scopes,
         subject=message.subject,
         link_url=message.link_path,
         urgent_ids=urgent_ids,  # these people are notified even in quiet hours
@@ -280,7 +283,7 @@ def _queue_notifications(
         incident=incident,
     )
     channel_names += _list_personal_channel_names(channels, urgent_ids)
-    channel_names += _queue_for_routes(incident, message, round_key, chats, channels)
+    channel_names += _queue_for_routes(incident, message, scopes, round_key, chats, channels)
 
     pagers = list_run_connections(PAGING_ROLE, incident, run.environment_id)
     if pagers:
@@ -288,13 +291,14 @@ def _queue_notifications(
         channel_names.append(pager.name)
         if is_first:  # a pager sends its own reminders
             text = render(group_progress.get_channel_visibility(pager, incident)).text
-            enqueue_trigger(pager, text, reason=round_key, subject=message.subject, incident=incident)
+            enqueue_trigger(pager, text, reason=round_key, scopes=scopes, subject=message.subject, incident=incident)
     return channel_names
 
 
 def _queue_for_routes(
     incident: Incident,
     message: StoppedMessage,
+    scopes: Sequence[Scope],
     round_key: str,
     chats: Sequence[Connection],
     channels: RecipientChannels,
@@ -317,7 +321,8 @@ def _queue_for_routes(
         else:
             continue  # the rule reaches no new address or chat
         fields: NotificationFields = {"incident": incident, "route": route, "recipients": new_emails}
-        enqueue(route.connection, message.text, reason=f"{round_key}:{route.pk}", subject=message.subject, **fields)
+        reason = f"{round_key}:{route.pk}"
+        enqueue(route.connection, message.text, reason=reason, scopes=scopes, subject=message.subject, **fields)
         route_names.append(route.name)
     return route_names
 

@@ -12,6 +12,7 @@ from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
+from apps.accounts.scopes import Scope
 from apps.approvals.models import ApprovalRequest
 from apps.communications import events
 from apps.communications.models import LiveMessage, LiveMessageKind, MentionPolicy, Notification, Page, Route, Update
@@ -43,6 +44,10 @@ def sanitise_subject(subject: str) -> str:
     return " ".join(sanitise_body(subject).split())[:200]
 
 
+def list_scope_ids(scopes: Sequence[Scope]) -> list[UUID]:
+    return list(filter(None, {scope.environment or scope.service for scope in scopes}))
+
+
 class RelatedObjects(TypedDict, total=False):
     """What a notification is about."""
 
@@ -71,6 +76,7 @@ class NotificationFields(RelatedObjects, total=False):
     alert: Alert | None
     pager_state: str
     trigger: Notification
+    scope_ids: Sequence[UUID] | None  # replaces `scopes`, for a message that quotes a stored one
 
 
 def enqueue(
@@ -78,6 +84,7 @@ def enqueue(
     text: str,
     *,
     reason: str,
+    scopes: Sequence[Scope],
     subject: str = "",
     live_kind: str = "",
     **fields: Unpack[NotificationFields],
@@ -85,6 +92,7 @@ def enqueue(
     """Queue a message and return the number queued: 1, or 0 for a duplicate.
 
     `reason` is the deduplication key, unique per connection.
+    `scopes` are what the text names or quotes. Pass none if it is only about its incident or the whole organisation.
     `live_kind`, if set, makes a chat message a status card (such as for an incident) that is later edited in place.
     `subject` is collapsed to one line to prevent header injection.
     """
@@ -110,6 +118,7 @@ def enqueue(
             connection=connection,
             defaults={
                 "channel": default_channel[:MAX_CHANNEL_LENGTH],
+                "scope_ids": list_scope_ids(scopes),
                 **fields,
                 "text": sanitise_body(text),
                 "subject": sanitise_subject(subject),
@@ -134,9 +143,8 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
     dedupe_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
-    created = enqueue(
-        connection, text, reason=dedupe_key, live_kind=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
-    )
+    fields: NotificationFields = {"incident": incident, "mentions": mentions}
+    created = enqueue(connection, text, reason=dedupe_key, scopes=(), live_kind=LiveMessageKind.INCIDENT, **fields)
     if not created:
         waiting_roots = Notification.objects.filter(connection=connection, reason=dedupe_key, state="waiting")
         waiting_roots.update(next_attempt_at=database_now())

@@ -13,6 +13,7 @@ from django.db import transaction
 from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField, Value
 from django.db.models.functions import Concat, Now
 
+from apps.accounts.scopes import get_scope
 from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
 from apps.communications.models import Notification, Page
 from apps.communications.notifications.dispatcher import CHAT_ROLE, SWEEP_WINDOW
@@ -171,6 +172,7 @@ def _announce(incident: Incident, cause: lifecycle.PageCause) -> int:
             chat,
             messages.format_body_with_link(page),
             reason=key,
+            scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=incident,
             page=page if is_urgent else None,

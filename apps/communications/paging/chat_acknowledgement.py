@@ -27,8 +27,8 @@ def handle_webhook(
     if interaction is None or interaction.action != ACKNOWLEDGE_PAGE or not interaction.user:
         return
     reply = _acknowledge(connection, interaction)
-    deduplication_key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
-    enqueue(connection, reply, reason=deduplication_key, channel=interaction.channel, recipients=[interaction.user])
+    key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
+    enqueue(connection, reply, reason=key, scopes=(), channel=interaction.channel, recipients=[interaction.user])
 
 
 def _acknowledge(connection: Connection, interaction: ChatInteraction) -> str:

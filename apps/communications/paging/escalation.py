@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from apps.accounts.models import Person
+from apps.accounts.scopes import get_scope
 from apps.approvals.rules.slots import join_names
 from apps.communications import events
 from apps.communications.models import Page, PageLevel, PersonalChannel
@@ -27,6 +28,7 @@ def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
             pager,
             messages.format_body_with_link(page),
             reason=page.deduplication_key,
+            scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=page.incident,
             page=page,
@@ -85,6 +87,7 @@ def _send_to_people(page: Page, people: Sequence[Person]) -> None:
         channels,
         f"{messages.format_body(page)}\n{explanation}",
         reason=deduplication_key,
+        scopes=[get_scope(page)],
         subject=messages.format_subject(page),
         link_url=page.incident.get_absolute_url(),
         urgent_ids=person_ids,
@@ -97,6 +100,7 @@ def _send_to_people(page: Page, people: Sequence[Person]) -> None:
                 chat,
                 f"{messages.format_body_with_link(page)}\n{explanation}",
                 reason=f"{deduplication_key}:{person_id}",
+                scopes=[get_scope(page)],
                 channel=account,
                 person_id=person_id,
                 delivery_channel=PersonalChannel.CHAT,

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from django.db.models import Prefetch, Q, QuerySet
+from django.db.models import Prefetch, QuerySet
 
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.communications.models import Notification, Page, PageLevel
-from apps.detection.models import Alert
 from apps.incidents.models import Incident
 
 
@@ -45,15 +44,6 @@ def get_pages(incident: Incident, visibility: Visibility) -> QuerySet[Page]:
     notifications = Notification.objects.select_related("person", "connection")
     pages = filter_by_visibility(Page.objects.filter(incident=incident), visibility)
     return pages.select_related("acknowledged_by").prefetch_related(Prefetch("notifications", notifications))
-
-
-def exclude_hidden_pages(notifications: QuerySet[Notification], visibility: Visibility) -> QuerySet[Notification]:
-    """Exclude the notifications about pages and alerts whose environment is outside `visibility`."""
-    if visibility.unrestricted:
-        return notifications
-    visible_pages = filter_by_visibility(Page.objects.all(), visibility)
-    visible_alerts = filter_by_visibility(Alert.objects.all(), visibility)
-    return notifications.filter(Q(page=None) | Q(page__in=visible_pages), Q(alert=None) | Q(alert__in=visible_alerts))
 
 
 def list_recipients(page: Page) -> list[Recipient]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Unpack
 from uuid import UUID
 
@@ -11,11 +12,14 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.scopes import Scope
+from apps.accounts.visibility import get_visibility
 from apps.communications.models import Device, Notification, PersonalChannel
 from apps.communications.outbox.outbox import (
     NotificationFields,
     RelatedObjects,
     enqueue,
+    list_scope_ids,
     sanitise_body,
     sanitise_subject,
 )
@@ -26,6 +30,15 @@ from apps.providers.models import Connection
 
 RECEIPT_SIGNER = Signer(salt="communications.receipt", sep=".")
 MAX_LINK_LENGTH = 300
+REDACTED_TEXT = "You were notified about an environment that you cannot access. Ask an administrator for access."
+
+
+def is_hidden_from(person: Person, scopes: Sequence[Scope]) -> bool:
+    """Return whether the recipient can see none of a message's scopes.
+
+    The sender of a message about several scopes words it for each recipient, leaving out those that they cannot see.
+    """
+    return any(scopes) and not any(map(get_visibility(person).includes, scopes))
 
 
 def enqueue_for_person(
@@ -33,6 +46,7 @@ def enqueue_for_person(
     text: str,
     *,
     reason: str,
+    scopes: Sequence[Scope],
     subject: str,
     link_url: str,
     channel: PersonalChannel,
@@ -45,8 +59,10 @@ def enqueue_for_person(
     """Queue a notification for a person. Return 1, or 0 if one with this `reason` (a deduplication key) exists.
 
     With a `connection`, that provider delivers it: to the phone `number` if given, otherwise by email. Without one,
-    the portal itself emails it or pushes it to `device`.
+    the portal itself emails it or pushes it to `device`. The message is redacted if its `scopes` are hidden from them.
     """
+    if is_hidden_from(person, scopes):
+        text, subject, link_url = REDACTED_TEXT, "Restricted notification", reverse("incidents:home")
     notification_id = new_id()
     notification_fields: NotificationFields = {
         "id": notification_id,
@@ -67,7 +83,7 @@ def enqueue_for_person(
         dedupe_key = f"{reason}:{person.pk}"
         if number:  # an SMS and a call share one connection
             dedupe_key += f":{channel}"
-        return enqueue(connection, text, reason=dedupe_key, subject=subject, **notification_fields)
+        return enqueue(connection, text, reason=dedupe_key, scopes=scopes, subject=subject, **notification_fields)
 
     with transaction.atomic():
         _, created = Notification.objects.get_or_create(
@@ -79,6 +95,7 @@ def enqueue_for_person(
             connection=None,
             defaults={
                 **notification_fields,
+                "scope_ids": list_scope_ids(scopes),
                 "text": sanitise_body(text),
                 "subject": sanitise_subject(subject),
                 "next_attempt_at": database_now(),

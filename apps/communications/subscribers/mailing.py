@@ -135,6 +135,7 @@ def enqueue_batches(
             connection,
             text,
             reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",  # the deduplication key
+            scopes=(),
             incident=update.incident if update else incident,
             update=update,
             subject=subject,
@@ -325,6 +326,7 @@ def _split_batch(notification: Notification) -> None:
             notification.required_connection,
             notification.text,
             reason=deduplication_key,
+            scopes=(),
             incident=notification.incident,
             update=notification.update,
             subject=notification.subject,

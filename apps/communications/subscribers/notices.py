@@ -72,6 +72,7 @@ def send_message(
             route.connection,
             f"{message.subject}\n{message.body}",
             reason=f"notice:{key}:{route.pk}",
+            scopes=(),
             subject=message.subject,
             incident=incident,
             route=route,

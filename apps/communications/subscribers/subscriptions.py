@@ -90,7 +90,7 @@ def request_subscription(
         _set_components(subscription, component_ids)
     subject, body = email_texts.build_confirmation_email(subscription)
     deduplication_key = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
-    enqueue(connection, body, reason=deduplication_key, subject=subject, recipients=[email], subscribers=1)
+    enqueue(connection, body, reason=deduplication_key, scopes=(), subject=subject, recipients=[email], subscribers=1)
     return subscription
 
 

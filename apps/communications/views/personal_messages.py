@@ -122,7 +122,9 @@ def send_test(request: Request) -> HttpResponse:
 @require_GET
 def open_notice(request: Request, pk: UUID) -> HttpResponse:
     """Mark a notification as opened and redirect to its subject."""
-    notification = get_or_404(Notification.objects.exclude(link_url=""), request, pk=pk)
+    linked = Notification.objects.exclude(link_url="")
+    # The recipient has already read the message, even if its scope is unknown or partly hidden from them.
+    notification = linked.filter(pk=pk, person=request.person).first() or get_or_404(linked, request, pk=pk)
     subject_url = personal_notices.mark_opened(notification, by=request.person)
     return redirect(subject_url)
 
@@ -157,6 +159,6 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
         "form": form or NotificationSettingsForm(initial=initial),
         "devices": devices.list_active(person),
         "application_server_key": devices.get_application_server_key(),
-        **reachability.get_person_context(person),
+        **reachability.get_person_context(person, viewer=person),
     }
     return render(request, "communications/notification_settings.html", context, status=status)

@@ -13,14 +13,13 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.visibility import filter_by_visibility, filter_visible_to
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import Notification, Route, Update
 from apps.communications.notifications import routes as notification_routes
 from apps.communications.notifications.channels import Channel, get_channel_inventory
 from apps.communications.outbox import outbox
 from apps.communications.outbox.route_matching import list_eligible_routes
-from apps.communications.paging.status import exclude_hidden_pages
 from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
 from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, ExternalIncidentForm, RouteForm
@@ -128,7 +127,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
     notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=mailing.REASON_PREFIX)
-    notifications = exclude_hidden_pages(notifications, incident.viewer_visibility)
+    notifications = filter_by_visibility(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"
     )

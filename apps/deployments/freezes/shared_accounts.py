@@ -11,6 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import ScopedText
 from apps.deployments.freezes.kill_switch import format_scope, lock_organisation
 from apps.deployments.models import Environment, EnvironmentConnection, Freeze, FreezeSwitch
 from apps.deployments.production.account_history import record_production_accounts
@@ -32,12 +34,20 @@ class SharedAccountBlock:
     frozen_use: AccountUse
 
     @property
-    def reason(self) -> str:
+    def reason(self) -> ScopedText:
+        environment = self.frozen_use.environment
         verb = "previously used by" if self.frozen_use.is_past else "used by"
-        return (
-            f"“{self.connection.name}” targets resources {verb} {self.frozen_use.environment}, and "
-            f"{format_scope(self.freeze)} is frozen."
+        overlap = f"“{self.connection.name}” targets resources {verb}"
+        text = f"{overlap} {environment}, and {format_scope(self.freeze)} is frozen."
+        return ScopedText(
+            text, get_scope(environment), redacted_text=f"{overlap} another environment, which is frozen."
         )
+
+    @property
+    def quote(self) -> ScopedText:
+        """Who set the freeze, and why."""
+        author = f"{self.freeze.created_by.name}: " if self.freeze.created_by else ""
+        return ScopedText(f"{author}“{self.freeze.reason}”.", self.reason.scope, redacted_text="")
 
 
 def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:

@@ -14,6 +14,8 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Subquery
 
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import ScopedText
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
@@ -54,6 +56,11 @@ class AccountUse:
     def in_production(self) -> bool:
         """Whether the accounts count as production."""
         return self.is_past or (self.can_change_systems and is_production(self.environment.kind))
+
+    @property
+    def production_name(self) -> ScopedText:
+        """The name of the environment, for a use by production."""
+        return ScopedText(str(self.environment), get_scope(self.environment), redacted_text="a production environment")
 
     def acts_on(self, accounts: Iterable[Account]) -> bool:
         """Return True if this use includes any of the accounts."""

@@ -8,6 +8,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import can_see
 from apps.communications.notifications.direct_messages import post_and_mention
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
@@ -34,11 +35,14 @@ def _notify(schedule: DrillSchedule, subject: str, explanation: str, *, link: st
     """Post to the environment's chat and notify the recipients directly. `key` deduplicates the messages."""
     recipients = _list_recipients(schedule)
     text = f"{subject}\n{explanation}"
+    scopes = [get_scope(schedule)]
     chat_links = EnvironmentConnection.objects.filter(environment=schedule.environment, role="chat")
     for chat_link in chat_links.select_related("connection"):
-        post_and_mention(chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", reason=key)
+        post_and_mention(
+            chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", reason=key, scopes=scopes
+        )
     channels = RecipientChannels(recipients, schedule.environment, schedule.organisation_id)
-    notify_people(channels, text, reason=key, subject=subject[:200], link_url=link)
+    notify_people(channels, text, reason=key, scopes=scopes, subject=subject[:200], link_url=link)
 
 
 def _list_recipients(schedule: DrillSchedule) -> list[Person]:

@@ -13,6 +13,7 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
+from apps.accounts.scopes import get_scope
 from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
 from apps.communications.outbox.outbox import enqueue
 from apps.core.clock import database_now
@@ -21,7 +22,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.providers.models import Connection
-from apps.readiness.notifications.messages import Change, Message, build_message
+from apps.readiness.notifications.messages import Change, build_message
 from apps.readiness.notifications.models import NotifiedCause, Problem
 from apps.readiness.notifications.recipients import Audience, Recipient
 from apps.readiness.results import Fix, ReadinessState
@@ -81,7 +82,7 @@ def _notify_organisation(organisation_id: UUID) -> int:
     due_causes = dict.fromkeys(problem.cause for problem in due_problems)
     changes_by_recipient = _record_changes(due_causes, problems, Audience(organisation_id))
     for recipient, changes in changes_by_recipient.items():
-        _enqueue(recipient, build_message(changes))
+        _enqueue(recipient, changes)
 
     handled = Problem.objects.filter(pk__in=[problem.pk for problem in due_problems])
     handled.update(needs_notification=False)
@@ -206,11 +207,13 @@ def _build_resolution(notified: NotifiedCause, recipient: Recipient, audience: A
     return Change(ReadinessState.READY, notified.message, environments, has_other_problems=other_problems.exists())
 
 
-def _enqueue(recipient: Recipient, message: Message) -> None:
-    """Queue the message for a connection's channel or for a person."""
+def _enqueue(recipient: Recipient, changes: Sequence[Change]) -> None:
+    """Queue a message about the changes for a connection's channel or for a person."""
+    message = build_message(changes)
+    scopes = [get_scope(environment) for change in changes for environment in change.environments]
     reason = f"readiness:{new_id()}"  # the deduplication key; unique, because repeats are already filtered out
     if isinstance(recipient, Connection):
-        enqueue(recipient, f"{message.body}\n{settings.BASE_URL}{message.path}", reason=reason)
+        enqueue(recipient, f"{message.body}\n{settings.BASE_URL}{message.path}", reason=reason, scopes=scopes)
         return
     channels = RecipientChannels([recipient], subject=None, organisation_id=recipient.organisation_id)
-    notify_people(channels, message.body, reason=reason, subject=message.subject, link_url=message.path)
+    notify_people(channels, message.body, reason=reason, scopes=scopes, subject=message.subject, link_url=message.path)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import F
@@ -12,7 +12,7 @@ from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.visibility import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
 from apps.deployments.models import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
 from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
@@ -28,8 +28,6 @@ from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
 from apps.releases.tracking.traffic import TrafficSlot, get_traffic_slots
 
-NO_VISIBILITY = Visibility()
-
 
 @dataclass(frozen=True)
 class HistoryRow:
@@ -43,6 +41,20 @@ class HistoryRow:
     def tests(self) -> list[FitnessResult]:
         """The fitness tests that apply without an issue."""
         return [test for test in self.target.tests if test.name != "before_the_issue"]
+
+
+class ProductionLink(NamedTuple):
+    connection: Connection
+    use: AccountUse
+    production_name: str  # as the viewer may see it
+
+
+class SharedHold(NamedTuple):
+    """Another environment's freeze as the viewer may see it. `quote` is empty if the freeze is hidden."""
+
+    stops: str
+    reason: str
+    quote: str
 
 
 @dataclass(frozen=True)
@@ -60,8 +72,8 @@ class EnvironmentPanel:
     traffic_slots: Sequence[TrafficSlot] = ()
     reservation: Reservation | None = None
     window: ReleaseWindow | None = None  # the open window, or the next
-    production_links: Sequence[tuple[Connection, AccountUse]] = ()  # non-production connections that act on production
-    shared_holds: Sequence[SharedAccountBlock] = ()  # frozen elsewhere but acted on from here
+    production_links: Sequence[ProductionLink] = ()  # non-production connections that act on production
+    shared_holds: Sequence[SharedHold] = ()  # frozen elsewhere but acted on from here
     shows_releases: bool = True
 
     @property
@@ -118,11 +130,11 @@ def build_environment_panels(
         else:
             panel = _build_restricted_panel(environment, freezes)
         panels.append(panel)
-    return _add_shared_accounts(panels, service.organisation_id, freezes)
+    return _add_shared_accounts(panels, service.organisation_id, freezes, visibility)
 
 
 def _add_shared_accounts(
-    panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze]
+    panels: list[EnvironmentPanel], organisation_id: UUID, freezes: Sequence[Freeze], visibility: Visibility
 ) -> list[EnvironmentPanel]:
     """Return the panels with warnings about provider accounts that are shared with other environments.
 
@@ -134,16 +146,16 @@ def _add_shared_accounts(
     return [
         replace(
             panel,
-            production_links=_list_production_links(panel.environment, production_uses),
-            shared_holds=_list_blocks_from_other_freezes(panel, freeze_blocks),
+            production_links=_list_production_links(panel.environment, production_uses, visibility),
+            shared_holds=_list_blocks_from_other_freezes(panel, freeze_blocks, visibility),
         )
         for panel in panels
     ]
 
 
 def _list_production_links(
-    environment: Environment, production_uses: Sequence[AccountUse]
-) -> list[tuple[Connection, AccountUse]]:
+    environment: Environment, production_uses: Sequence[AccountUse], visibility: Visibility
+) -> list[ProductionLink]:
     """Return a non-production environment's connections that share a provider account with production.
 
     Each is paired with the entry of `production_uses` that says which production environment uses that account.
@@ -155,16 +167,23 @@ def _list_production_links(
     uses_by_role = match_production_uses(production_uses, bindings)
     # A connection that fills several roles is listed once.
     uses_by_connection = {connections[role]: use for role, use in uses_by_role.items()}
-    return list(uses_by_connection.items())
+    return [
+        ProductionLink(connection, use, use.production_name.render(visibility))
+        for connection, use in uses_by_connection.items()
+    ]
 
 
 def _list_blocks_from_other_freezes(
-    panel: EnvironmentPanel, blocks: Sequence[SharedAccountBlock]
-) -> list[SharedAccountBlock]:
+    panel: EnvironmentPanel, blocks: Sequence[SharedAccountBlock], visibility: Visibility
+) -> list[SharedHold]:
     """Return the blocks that freezes of other environments place on this environment's connections."""
     environment = panel.environment
     connection_ids = {binding.connection_id for binding in environment.connections.all()}
-    return [block for block in blocks if block.connection.pk in connection_ids and not block.freeze.covers(environment)]
+    return [
+        SharedHold(block.freeze.stops, block.reason.render(visibility), block.quote.render(visibility))
+        for block in blocks
+        if block.connection.pk in connection_ids and not block.freeze.covers(environment)
+    ]
 
 
 def get_traffic_split(environment: Environment) -> list[TrafficSlot]:

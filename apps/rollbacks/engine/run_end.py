@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from apps.accounts.visibility import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.live_release import lift_pin
@@ -61,9 +62,10 @@ def record_blocked_by_freeze(leased_run: LeasedRun) -> None:
             return
         freeze_switch = FreezeSwitch.objects.get(environment_id=run.environment_id)
         # If this environment is not frozen itself, a step uses a provider account that it shares with a frozen one.
-        frozen_steps = [] if freeze_switch.frozen else list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
-        if frozen_steps:
-            reason = " ".join(frozen_step.reason for frozen_step in frozen_steps)
+        # Everyone who sees the run can read its events, so the reason does not name that environment.
+        frozen_steps = list_frozen_steps(run, leased_run.steps.values(), freeze_switch, NO_VISIBILITY)
+        if frozen_steps and not freeze_switch.frozen:
+            reason = frozen_steps[0].reason
             record_run_event(events.BLOCKED_BY_SHARED_FREEZE, run, by=SYSTEM, title=run.title, reason=reason)
         else:
             record_run_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, title=run.title)

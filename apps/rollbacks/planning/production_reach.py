@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from apps.accounts.visibility import NO_VISIBILITY
 from apps.approvals.rules.matching import ChangeTarget, EnvironmentScope, is_production
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError
@@ -95,7 +96,8 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
 def _describe_shared_resources(production_use: AccountUse) -> str:
     usage = "previously used" if production_use.is_past else "used"
     credential = f" with the {production_use.shared_credential}" if production_use.shared_credential else ""
-    return f"resources{credential} {usage} by {production_use.environment}"
+    # A plan is hashed, so it cannot be redacted later for a reader who sees only the run's environment.
+    return f"resources{credential} {usage} by {production_use.production_name.render(NO_VISIBILITY)}"
 
 
 def would_change(definition: Definition, catalogue: Catalogue, roles: frozenset[str]) -> bool:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_blocks_in_environment
+from apps.accounts.visibility import Visibility
+from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
@@ -13,18 +14,15 @@ from apps.rollbacks.planning.approved_plan import load_planned_steps
 
 @dataclass(frozen=True)
 class FrozenStep:
-    """A step that is not sent while `hold` is active."""
+    """Why a step is not sent, as one reader may see it. `quote` is empty if the freeze is hidden from them."""
 
-    position: int
-    hold: SharedAccountBlock
-
-    @property
-    def reason(self) -> str:
-        """A sentence naming the blocked step and the cause."""
-        return f"Step {self.position} is blocked: {self.hold.reason}"
+    reason: str
+    quote: str
 
 
-def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch) -> list[FrozenStep]:
+def list_frozen_steps(
+    rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch, visibility: Visibility
+) -> list[FrozenStep]:
     """Find the run's first unfinished step that is blocked by another environment's freeze. Return an entry per freeze.
 
     Such a freeze blocks every connection that shares a provider account with the frozen environment.
@@ -44,7 +42,12 @@ def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: 
         return []
     connection_id = planned_steps[first_position].mutating_connection_id
     blocks = find_blocks_in_environment(rollback.environment, [connection_id])
-    return [FrozenStep(first_position, block) for block in blocks]
+    return [
+        FrozenStep(
+            f"Step {first_position} is blocked: {block.reason.render(visibility)}", block.quote.render(visibility)
+        )
+        for block in blocks
+    ]
 
 
 def get_pending_connection_ids(rollback: Rollback, steps: Iterable[Step]) -> frozenset[str]:

@@ -151,7 +151,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
     """Return the facts in a rollback's panel and notices, which its page shares with the incident's page."""
     rollback = run.rollback
     now = timezone.now()
-    blockers = _find_blockers(rollback, run.steps)
+    blockers = _find_blockers(rollback, run.steps, visibility)
     recovery_at = estimate_recovery_at(rollback, run.steps, now, blocker=blockers.reason)
     reproposal = find_reproposal(rollback, run.plan)
     incident_label = get_label(rollback.incident, visibility)
@@ -246,13 +246,13 @@ class Blockers(NamedTuple):
     context: dict[str, object]
 
 
-def _find_blockers(rollback: Rollback, steps: list[Step]) -> Blockers:
+def _find_blockers(rollback: Rollback, steps: list[Step], visibility: Visibility) -> Blockers:
     """Return why the run cannot advance, such as a freeze or no worker, with the page context that shows it."""
     freezes = _list_freezes(rollback)
     worker_count = count_live_workers()
     frozen_steps = []
     if rollback.state not in FINAL_STATES:
-        frozen_steps = list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
+        frozen_steps = list_frozen_steps(rollback, steps, rollback.environment.freeze_switch, visibility)
     # In a coordinated rollback, the run also waits for its stage, and for a freeze on any other member.
     membership = find_membership(rollback)
     is_sibling_frozen = membership is not None and membership.is_sibling_frozen

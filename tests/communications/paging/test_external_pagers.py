@@ -49,7 +49,9 @@ def test_every_page_is_acknowledged_and_resolved(team, pagerduty, provider_simul
     team.connect("paging", pager)
     page = team.page("Search is slow")
     team.page("Payments are down")
-    enqueue_trigger(pager, "Stopped", reason="stopped", subject="P1 The rollback stopped", incident=page.incident)
+    enqueue_trigger(
+        pager, "Stopped", reason="stopped", scopes=(), subject="P1 The rollback stopped", incident=page.incident
+    )
     skip_minutes(30)
     run_workers()
     assert list_paged_addresses() == [], "the pager has its own escalation policy"
@@ -192,9 +194,9 @@ def test_resolution_outlasts_long_pagerduty_outage(team, pagerduty, provider_sim
 def test_migration_tracks_only_triggers_of_open_incidents(team, pagerduty, chat, provider_simulators):
     survivor, duplicate, resolved = IncidentFactory.create_batch(3, environment=team.environment)
     for reason, incident in {"open": survivor, "merged": duplicate, "resolved": resolved, "test": None}.items():
-        enqueue(pagerduty, "Down", reason=reason, subject=f"P1 {reason}", incident=incident)
-    enqueue(pagerduty, "Renamed", reason="corrected:1", incident=survivor)
-    enqueue(chat, "Down", reason="chat", incident=survivor)
+        enqueue(pagerduty, "Down", reason=reason, scopes=(), subject=f"P1 {reason}", incident=incident)
+    enqueue(pagerduty, "Renamed", reason="corrected:1", scopes=(), incident=survivor)
+    enqueue(chat, "Down", reason="chat", scopes=(), incident=survivor)
     merge(duplicate, survivor, by=team.primary)
     incidents.resolve(resolved, by=team.primary)
     run_workers()

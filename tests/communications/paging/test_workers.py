@@ -23,7 +23,9 @@ from tests.incidents.factories import IncidentFactory
 
 
 def queue_routine_email(person):
-    enqueue_for_person(person, "Reminder", reason="due", subject="Reminder", link_url="/", channel=PersonalChannel.MAIL)
+    enqueue_for_person(
+        person, "Reminder", reason="due", scopes=(), subject="Reminder", link_url="/", channel=PersonalChannel.MAIL
+    )
 
 
 def run_in_other_worker(task):

@@ -44,6 +44,7 @@ class MemberProgress:
     run: Rollback
     group: RollbackGroup
     health: Health
+    visibility: Visibility  # the viewer's
 
     @property
     def environment(self) -> Environment:
@@ -93,7 +94,7 @@ class MemberProgress:
     def frozen_steps(self) -> list[FrozenStep]:
         if self.run.state in FINAL_STATES:
             return []
-        return list_frozen_steps(self.run, self.steps, self.run.environment.freeze_switch)
+        return list_frozen_steps(self.run, self.steps, self.run.environment.freeze_switch, self.visibility)
 
     @cached_property
     def live_status(self) -> LiveStatus:
@@ -278,7 +279,9 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
         run.incident = group.incident  # avoids a query per run
     visible_runs = [run for run in runs if visibility.includes(get_scope(run))]
     health_by_environment = get_health_by_environment([run.environment for run in visible_runs])
-    visible_members = [MemberProgress(run, group, health_by_environment[run.environment_id]) for run in visible_runs]
+    visible_members = [
+        MemberProgress(run, group, health_by_environment[run.environment_id], visibility) for run in visible_runs
+    ]
     return GroupProgress(GroupStatus(group, runs), visible_members)
 
 
