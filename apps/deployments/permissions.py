@@ -8,7 +8,7 @@ from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, PROPOSE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import PermissionTarget, may, may_in_any_scope
 from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility, get_visibility
+from apps.accounts.visibility import Visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Freeze, Service
 
@@ -54,7 +54,7 @@ def _extend_internal_visibility(person: Principal, permission: str) -> Visibilit
     internal = get_internal_visibility(person)
     permitted = get_visibility(person, permission)
     if internal.unrestricted or permitted.unrestricted:
-        return FULL_VISIBILITY
+        return get_visibility(person)  # an organisation-wide permission does not reveal hidden services
     return Visibility(
         unrestricted=False,
         services=internal.services | permitted.services,

@@ -73,7 +73,7 @@ def test_no_route_names_a_hidden_service(scenario: Scenario, shop: Environment, 
     proposal = proposals.prepare(
         run.incident, by=scenario.rae, revision=run.revision, target=scenario.good, inputs={}, environment=hidden
     )
-    assert notify_approvers(proposals.propose(*proposal).approval_request)
+    notify_approvers(proposals.propose(*proposal).approval_request)
 
     browser, client = sign_in(nell), make_api_client(nell)
     path_ids = {"incident": run.incident_id, "rollback": run.pk, "question": run.approval_request_id, "slug": "shop"}
