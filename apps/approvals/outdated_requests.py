@@ -27,7 +27,8 @@ ADVISORY_LOCK_SQL = "SELECT {}(hashtext('approval-rules'), hashtext(%s))"
 def lock_rules_shared(organisation_id: UUID) -> None:
     """Take the shared advisory lock on the rules, which blocks rule changes until the transaction ends.
 
-    Lock order: always take it last, after locks on approval requests, runs and other subjects.
+    Lock order: existing approval requests, then the organisation, freezes and runs, then the rules, then incidents,
+    their updates and maintenance announcements.
     """
     _take_advisory_lock("pg_advisory_xact_lock_shared", organisation_id)
 

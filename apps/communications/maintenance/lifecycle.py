@@ -21,6 +21,7 @@ from apps.communications.maintenance import approval
 from apps.communications.maintenance.publishing import Announcement, get_model_fields, publish, save_revision
 from apps.communications.models import Component, Maintenance
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.locks import advisory_lock
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
@@ -40,8 +41,7 @@ def announce(
     for the same components returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
     """
     lock_rules_shared(organisation.pk)  # blocks changes to the approval rules until commit
-    # Lock the organisation so that concurrent identical announcements are deduplicated.
-    Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
+    advisory_lock(f"maintenance:{organisation.pk}")  # so that concurrent identical announcements are deduplicated
     cleaned, components = _validate_announcement(organisation, announcement, by=by)
     if cleaned.ends_at <= timezone.now():
         raise InvalidInputError("The end time is in the past. Nothing was published.", field="ends_at")

@@ -48,7 +48,7 @@ def get_required_approval(
     """Return the policy decision for an update to this audience, or None if it needs no approval.
 
     `removed_environments` are no longer affected, but their recipients also get the message, so their rules apply too.
-    This takes no lock. A caller that locks both the rules and the incident must lock the rules first, or risk deadlock.
+    This takes no lock. A caller that acts on the result must first call `lock_rules_shared`, which has the lock order.
     """
     if audience == Visibility.INTERNAL:
         return None

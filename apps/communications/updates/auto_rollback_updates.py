@@ -8,6 +8,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications.status_labels import PHASES
 from apps.communications.updates import approval
 from apps.communications.updates.posting import lock_incident, publish_update
@@ -42,6 +43,7 @@ def _announce(proposal: Proposal) -> int:
     """
     run = proposal.rollback
     assert run.incident_id is not None
+    lock_rules_shared(run.organisation_id)
     incident = lock_incident(run.incident_id, run.organisation_id)
     content = {"audience": str(Visibility.STAKEHOLDER), "phase": str(ROLLING_BACK), "text": PHASES[ROLLING_BACK]}
     later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gte=proposal.proposed_at)

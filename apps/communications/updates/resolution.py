@@ -9,6 +9,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.checklists import lifecycle
 from apps.communications.models import PendingUpdate, Update
 from apps.communications.status_labels import ENDED_WHILE_FAILING, PHASES
@@ -70,6 +71,7 @@ def post_resolution(incident: Incident) -> int:
     Requests approval instead if the rules require it, and creates the follow-up checklist. Returns the number of
     updates posted or submitted for approval: 1 or 0.
     """
+    lock_rules_shared(incident.organisation_id)
     incident = lock_incident(incident.pk, incident.organisation_id)
     audience = find_audience_awaiting_resolution(incident)
     if audience is None:
