@@ -26,6 +26,20 @@ CREATE FUNCTION public.active_toggles(organisation uuid, rollback uuid) RETURNS 
                       AND off_step.position > on_step.position AND off_step.state = 'succeeded')
 $$;
 
+CREATE FUNCTION public.apply_baseline() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+  DELETE FROM approvals_baselineentry e
+   USING jsonb_to_recordset(NEW.changes) AS c (kind text, subject_id uuid, part text, content jsonb)
+   WHERE (e.organisation_id, e.kind, e.subject_id, e.part) = (NEW.organisation_id, c.kind, c.subject_id, c.part);
+  INSERT INTO approvals_baselineentry (id, organisation_id, baseline_id, kind, subject_id, part, content)
+  SELECT gen_random_uuid(), NEW.organisation_id, NEW.id, c.*
+    FROM jsonb_to_recordset(NEW.changes) AS c (kind text, subject_id uuid, part text, content jsonb)
+   WHERE c.content IS NOT NULL;
+  RETURN NULL;
+END $$;
+
 CREATE FUNCTION public.apply_redactions(said text[], words jsonb) RETURNS text[]
     LANGUAGE sql IMMUTABLE STRICT
     AS $$
@@ -210,6 +224,13 @@ CREATE FUNCTION public.build_search_vector(content text) RETURNS tsvector
     LANGUAGE sql IMMUTABLE PARALLEL SAFE
     RETURN strip(to_tsvector('english'::regconfig, regexp_replace(public.fold_search_text(content), '[^[:alnum:]]+'::text, ' '::text, 'g'::text)));
 
+CREATE FUNCTION public.can_change_systems(role text, provider text) RETURNS boolean
+    LANGUAGE sql IMMUTABLE
+    AS $$
+  -- Notifications change nothing, but the generic HTTP provider can send any request, whatever its role.
+  SELECT role NOT IN ('chat','mail','paging','phone','status','tracker') OR provider = 'http'
+$$;
+
 CREATE FUNCTION public.chain_audit_event() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'public', 'pg_temp'
@@ -319,6 +340,55 @@ BEGIN
     END IF;
   END IF;
   RAISE EXCEPTION 'The audit log is append-only.' USING ERRCODE = 'RG011';
+END $$;
+
+CREATE FUNCTION public.check_baseline() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+  previous approvals_baseline;
+  change approvals_controlchange;
+BEGIN
+  PERFORM lock_baseline(NEW.organisation_id);
+  SELECT b.number, b.hash INTO previous.number, previous.hash FROM approvals_baseline b
+   WHERE b.organisation_id = NEW.organisation_id ORDER BY b.number DESC LIMIT 1;
+  NEW.number := coalesce(previous.number, 0) + 1;
+  NEW.hash := encode(sha256(convert_to(coalesce(previous.hash, '') || NEW.changes::text, 'UTF8')), 'hex');
+
+  IF NEW.authority = 'upgrade' AND NEW.number > 1 THEN
+    RAISE EXCEPTION 'An upgrade can create only the first baseline.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'sole_approver'
+        AND (NEW.person_id IS NULL OR has_other_baseline_approver(NEW.organisation_id, NEW.person_id)) THEN
+    RAISE EXCEPTION 'Another user must approve this change to the baseline.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'approval' THEN
+    IF NOT has_baseline_vote(NEW.organisation_id, NEW.approval_request_id) THEN
+      RAISE EXCEPTION 'No approver under the previous baseline approved this change.' USING ERRCODE = 'RG023';
+    END IF;
+    -- Each entry was either listed in the request, or is what the approved action has just written.
+    SELECT * INTO change FROM approvals_controlchange c WHERE c.question_id = NEW.approval_request_id;
+    IF EXISTS (
+      SELECT FROM (
+        SELECT * FROM jsonb_to_recordset(NEW.changes) AS e (kind text, subject_id uuid, part text, content jsonb)
+        EXCEPT
+        SELECT * FROM jsonb_to_recordset(change.binding -> 'changes')
+                      AS listed (kind text, subject_id uuid, part text, live jsonb)) e
+       WHERE change.deed = 'baseline.review' OR e.content IS DISTINCT FROM (
+         SELECT c.content FROM read_configuration(NEW.organisation_id, e.kind, e.subject_id) c WHERE c.part = e.part))
+    THEN
+      RAISE EXCEPTION 'The change to the baseline differs from what was approved.' USING ERRCODE = 'RG023';
+    END IF;
+  END IF;
+  RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.check_break_glass_baseline() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+  IF get_baseline_entry(NEW.organisation_id, 'break_glass', NEW.organisation_id, '') IS NULL THEN
+    RAISE EXCEPTION 'Break-glass is not enabled in the baseline.' USING ERRCODE = 'RG015';
+  END IF;
+  RETURN NEW;
 END $$;
 
 CREATE FUNCTION public.check_break_glass_session() RETURNS trigger
@@ -731,6 +801,53 @@ BEGIN
   RETURN NEW;
 END $$;
 
+CREATE FUNCTION public.check_start_against_baseline() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+  q approvals_question;
+  plan jsonb;
+  situation jsonb;
+  is_met boolean;
+BEGIN
+  IF TG_OP = 'UPDATE' AND OLD.state <> 'awaiting_approval' THEN RETURN NEW; END IF;
+  SELECT * INTO q FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  IF q.break_glass_id IS NOT NULL THEN RETURN NEW; END IF;
+  SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p WHERE p.id = NEW.plan_id;
+  situation := coalesce(q.rule #> '{decided_by,situation}', jsonb_build_object(  -- missing in the oldest requests
+    'severity', plan #> '{incident,severity}', 'procedure', plan #> '{playbook,slug}'));
+
+  IF q.beforehand_id IS NOT NULL AND NOT EXISTS (
+      SELECT FROM detection_standingagreement a JOIN approvals_question advance ON advance.id = a.question_id
+       WHERE a.question_id = q.beforehand_id AND advance.rule -> 'also' IS NOT DISTINCT FROM q.rule -> 'also'
+         AND a.configuration_hash = environment_configuration_hash(NEW.environment_id)
+         AND NOT EXISTS (SELECT FROM list_plan_targets(NEW, plan) t WHERE NOT t.is_current)) THEN
+    RAISE EXCEPTION 'The environment, a connection or the approvers changed after the pre-approval.'
+      USING ERRCODE = 'RG017';
+  END IF;
+
+  IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.question_id = q.id) THEN
+    IF EXISTS (SELECT FROM approvals_rule r WHERE r.organisation_id = NEW.organisation_id AND r.active
+                  AND r.demand ? 'alone')
+       AND 1 >= (SELECT count(DISTINCT a.person_id) FROM list_usable_assignments(NEW.organisation_id) a
+                  WHERE a.permissions && '{propose,approve}') THEN
+      RETURN NEW;  -- self-approval in a team of one
+    END IF;
+    PERFORM require_baseline_waiver(NEW, plan, situation);
+  END IF;
+
+  -- Precedence decides which rule wins, but the winner is always a matching rule. Additive rules always apply.
+  SELECT bool_or(requires_approvers(q, r.rule -> 'demand')) FILTER (WHERE r.rule -> 'impacts' <> '["privacy"]')
+           IS NOT false
+         AND bool_and(requires_approvers(q, r.rule -> 'demand')) FILTER (WHERE r.rule -> 'impacts' = '["privacy"]')
+           IS NOT false
+    INTO is_met FROM list_baseline_rules(NEW.organisation_id, situation) r WHERE NOT r.is_waiver;
+  IF NOT is_met THEN
+    RAISE EXCEPTION 'The approvers do not satisfy the rules in the baseline.' USING ERRCODE = 'RG022';
+  END IF;
+  RETURN NEW;
+END $$;
+
 CREATE FUNCTION public.check_step_approval() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -794,6 +911,26 @@ BEGIN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.compare_with_baseline(organisation uuid, selectors jsonb) RETURNS TABLE(kind text, subject_id uuid, part text, approved jsonb, live jsonb)
+    LANGUAGE plpgsql STABLE
+    AS $$
+DECLARE
+  s record;
+BEGIN
+  FOR s IN SELECT * FROM jsonb_to_recordset(selectors) AS selector (kind text, subject_id uuid, part text) LOOP
+    RETURN QUERY
+      SELECT s.kind, v.subject_id, v.part, (array_agg(v.content) FILTER (WHERE v.is_approved))[1],
+             (array_agg(v.content) FILTER (WHERE NOT v.is_approved))[1]
+        FROM (SELECT e.subject_id, e.part, e.content, true AS is_approved FROM approvals_baselineentry e
+               WHERE e.organisation_id = organisation AND e.kind = s.kind AND e.subject_id
+                     BETWEEN coalesce(s.subject_id, '00000000-0000-0000-0000-000000000000')
+                         AND coalesce(s.subject_id, 'ffffffff-ffff-ffff-ffff-ffffffffffff')
+              UNION ALL
+              SELECT c.*, false FROM read_configuration(organisation, s.kind, s.subject_id) c) v
+       WHERE s.part IS NULL OR v.part = s.part GROUP BY v.subject_id, v.part;
+  END LOOP;
 END $$;
 
 CREATE TABLE public.providers_connection (
@@ -925,7 +1062,7 @@ CREATE FUNCTION public.environment_configuration_hash(environment uuid) RETURNS 
   SELECT encode(sha256(convert_to(jsonb_build_array(s.slug, e.name, e.kind, e.public_url, e.serving, (
       SELECT jsonb_object_agg(link.role, jsonb_build_array(c.id, c.version, c.base_url, c.settings, c.runner_id))
         FROM deployments_environmentconnection link JOIN providers_connection c ON c.id = link.connection_id
-       WHERE link.environment_id = e.id AND link.role NOT IN ('chat','mail','paging','phone','status','tracker')
+       WHERE link.environment_id = e.id AND can_change_systems(link.role, c.provider)
     ))::text, 'UTF8')), 'hex')
     FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id WHERE e.id = environment
 $$;
@@ -1144,6 +1281,14 @@ BEGIN
   RETURN NEW;
 END $$;
 
+CREATE FUNCTION public.get_baseline_entry(organisation uuid, entry_kind text, subject uuid, entry_part text) RETURNS jsonb
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  RETURN (SELECT e.content FROM approvals_baselineentry e WHERE e.organisation_id = organisation
+             AND e.kind = entry_kind AND e.subject_id = subject AND e.part = entry_part);
+END $$;
+
 CREATE FUNCTION public.guard_runner() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -1185,6 +1330,29 @@ BEGIN
   RETURN NEW;
 END $$;
 
+CREATE FUNCTION public.has_baseline_vote(organisation uuid, request uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  -- Whether this transaction used a vote on the request by an approver under the baseline.
+  RETURN EXISTS (
+    SELECT FROM approvals_question q
+      JOIN approvals_vote v ON v.question_id = q.id AND v.decision = 'approve' AND v.withdrawn_at IS NULL
+      JOIN accounts_roleholding h ON h.person_id = v.person_id,
+      unnest('{approve,approve_restores,approve_destruction}'::text[]) permission
+     WHERE q.organisation_id = organisation AND q.id = request AND q.state = 'granted'
+       AND v.consumed_at >= transaction_timestamp() AND is_permission_approved(h.id, permission, NULL));
+END $$;
+
+CREATE FUNCTION public.has_other_baseline_approver(organisation uuid, person uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  RETURN EXISTS (SELECT FROM list_usable_assignments(organisation) a
+                  WHERE a.person_id <> person AND 'approve' = ANY (a.permissions)
+                    AND is_permission_approved(a.id, 'approve', NULL));
+END $$;
+
 CREATE FUNCTION public.identity_match_keys(email text, name text) RETURNS SETOF text
     LANGUAGE sql IMMUTABLE
     AS $$
@@ -1218,6 +1386,22 @@ CREATE FUNCTION public.is_erasure_running() RETURNS boolean
 BEGIN
   IF current_setting('app.erases', true) IS DISTINCT FROM 'on' THEN RETURN false; END IF;
   RETURN current_user::regrole::oid = (SELECT relowner FROM pg_class WHERE oid = 'timeline_event'::regclass);
+END $$;
+
+CREATE FUNCTION public.is_permission_approved(assignment uuid, permission text, scope text) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  -- The baseline governs only the permissions to approve.
+  IF permission NOT IN ('approve', 'approve_restores', 'approve_destruction') THEN RETURN true; END IF;
+  RETURN EXISTS (
+    SELECT FROM accounts_roleholding h
+      JOIN approvals_baselineentry member ON (member.organisation_id, member.kind, member.subject_id, member.part)
+                                           = (h.organisation_id, 'member', h.role_id, h.person_id::text)
+      JOIN approvals_baselineentry role ON (role.organisation_id, role.kind, role.subject_id)
+                                         = (h.organisation_id, 'role', h.role_id)
+     WHERE h.id = assignment AND member.content = to_jsonb(h.id)
+       AND (scope IS NULL OR role.part IN ('', scope)) AND role.content ? permission);
 END $$;
 
 CREATE FUNCTION public.is_tenant_accessible(organisation uuid) RETURNS boolean
@@ -1280,7 +1464,54 @@ CREATE FUNCTION public.is_voter_eligible(q public.approvals_question, s public.a
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
           SELECT 1 FROM accounts_substitute x JOIN accounts_role named ON named.id = x.role_id
-          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)))))
+          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)
+            AND get_baseline_entry(x.organisation_id, 'substitute', x.role_id, p.id::text) IS NOT NULL))))
+$$;
+
+CREATE FUNCTION public.keep_suspected_duplicates() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+  NEW.former_duplicates := OLD.former_duplicates;
+  IF (NEW.name, NEW.email, NEW.user_id) IS DISTINCT FROM (OLD.name, OLD.email, OLD.user_id) THEN
+    NEW.former_duplicates := ARRAY(
+      SELECT unnest(OLD.former_duplicates) UNION
+      SELECT p.other FROM possible_duplicate_accounts(OLD.organisation_id) p
+       WHERE p.one = OLD.id AND p.same IN ('name', 'mailbox'));
+  END IF;
+  RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.list_baseline_rules(organisation uuid, situation jsonb) RETURNS TABLE(rule jsonb, is_waiver boolean)
+    LANGUAGE sql STABLE
+    AS $$
+  -- The baseline's rules that match a start, other than self-approval.
+  SELECT rule, coalesce(rule #> '{demand,all_of}', '[]') = '[]' AND coalesce(rule #> '{demand,any_of}', '[]') = '[]'
+    FROM approvals_baselineentry e, LATERAL (SELECT e.content AS rule) r
+   WHERE e.organisation_id = organisation AND e.kind = 'rule' AND NOT rule -> 'demand' ? 'alone'
+     AND (rule -> 'kinds' = '[]' OR rule -> 'kinds' ? 'rollback.start')
+     AND (rule -> 'severities' = '[]' OR rule -> 'severities' ? (situation ->> 'severity'))
+     AND (rule -> 'procedures' = '[]' OR rule -> 'procedures' ? (situation ->> 'procedure'))
+     AND (rule -> 'impacts' = '[]'
+          OR rule -> 'impacts' ?| ARRAY(SELECT jsonb_array_elements_text(situation -> 'impacts')))
+     AND EXISTS (SELECT FROM jsonb_array_elements(situation -> 'places') scope
+                  WHERE rule -> 'service_id' IN ('null', scope -> 'service')
+                    AND rule -> 'environment_id' IN ('null', scope -> 'environment')
+                    AND (rule -> 'environment_kinds' = '[]' OR rule -> 'environment_kinds' ? (scope ->> 'kind')))
+$$;
+
+CREATE FUNCTION public.list_plan_targets(run public.rollbacks_rollback, plan jsonb) RETURNS TABLE(is_current boolean, is_approved boolean)
+    LANGUAGE sql STABLE
+    AS $$
+  -- For each step that changes something: whether its connection is the environment's, and is in the baseline.
+  SELECT coalesce(live.content ->> 'id' = step #>> '{connection,id}', false),
+         coalesce(live.content = get_baseline_entry(run.organisation_id, 'connection', run.environment_id, live.part),
+                  false)
+    FROM jsonb_array_elements(plan -> 'steps') step
+    LEFT JOIN read_configuration(run.organisation_id, 'connection', run.environment_id) live
+           ON live.part = step ->> 'role'
+   WHERE step ->> 'kind' = 'action' AND can_change_systems(step ->> 'role', step ->> 'provider')
+     AND (step ->> 'risk' <> 'safe' OR step ->> 'role' = 'flags' OR step ->> 'action' IN ('flags_on', 'flags_off'))
 $$;
 
 CREATE FUNCTION public.list_search_sources() RETURNS TABLE(organisation_id uuid, incident_id uuid, survivor_id uuid, source_id uuid, kind text, content text)
@@ -1314,6 +1545,24 @@ $$;
 CREATE FUNCTION public.list_short_substrings(content text) RETURNS text[]
     LANGUAGE sql IMMUTABLE COST 1000 PARALLEL SAFE
     RETURN (string_to_array(content, NULL::text) || ARRAY(SELECT (pairs.head || pairs.tail) FROM UNNEST(string_to_array(list_short_substrings.content, NULL::text), string_to_array(substr(list_short_substrings.content, 2), NULL::text)) pairs(head, tail) WHERE ((pairs.head <> ' '::text) AND (pairs.tail <> ' '::text))));
+
+CREATE FUNCTION public.list_usable_assignments(organisation uuid) RETURNS TABLE(id uuid, person_id uuid, permissions text[])
+    LANGUAGE sql STABLE
+    AS $$
+  -- The role assignments of the people who can sign in, each with its permissions in any scope.
+  SELECT h.id, h.person_id, r.rights::text[] || ARRAY(SELECT unnest(g.rights)::text FROM accounts_grant g
+                                                       WHERE g.role_id = r.id)
+    FROM accounts_roleholding h JOIN accounts_role r ON r.id = h.role_id
+    JOIN accounts_person p ON p.id = h.person_id AND p.active
+    JOIN accounts_user u ON u.id = p.user_id AND u.is_active AND (u.password NOT LIKE '!%' OR u.last_login IS NOT NULL)
+   WHERE h.organisation_id = organisation
+$$;
+
+CREATE FUNCTION public.lock_baseline(organisation uuid) RETURNS void
+    LANGUAGE sql
+    AS $$
+  SELECT pg_advisory_xact_lock(hashtext('approval-baseline'), hashtext(organisation::text))
+$$;
 
 CREATE FUNCTION public.mark_deployment_unlinked() RETURNS trigger
     LANGUAGE plpgsql
@@ -1451,7 +1700,8 @@ CREATE FUNCTION public.permitted_role_assignments(q public.approvals_question) R
         WHERE g.group_id = r.group_id AND a.codename = q."right" AND (
           (c.app_label = 'accounts' AND c.model = 'organisation' AND g.object_pk = q.organisation_id::text)
           OR (c.app_label = 'deployments' AND c.model = 'service' AND g.object_pk = q.service_id::text)
-          OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text)))
+          OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text))
+          AND is_permission_approved(h.id, q."right", g.object_pk))
 $$;
 
 CREATE FUNCTION public.planned_step(organisation uuid, rollback uuid, place integer) RETURNS jsonb
@@ -1489,6 +1739,10 @@ CREATE FUNCTION public.possible_duplicate_accounts(organisation uuid) RETURNS TA
     UNION ALL SELECT k.id, k.copier, 'link', 2 FROM controllers k
     UNION ALL SELECT k.copier, k.id, 'link', 2 FROM controllers k
     UNION ALL SELECT a.id, b.id, 'copier', 3 FROM controllers a JOIN controllers b ON b.copier = a.copier
+    UNION ALL SELECT pair.one, pair.other, 'former', 4
+      FROM accounts_person p, unnest(p.former_duplicates) former,
+           LATERAL (VALUES (p.id, former), (former, p.id)) pair (one, other)
+     WHERE p.organisation_id = organisation
   )
   SELECT DISTINCT ON (m.one, m.other) m.one, m.other, m.same FROM matches m
    WHERE m.one <> m.other
@@ -1502,6 +1756,59 @@ CREATE FUNCTION public.preserve_approved_hash() RETURNS trigger
 BEGIN
   NEW.approved_hash := OLD.hash;
   RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.read_configuration(organisation uuid, entry_kind text, subject uuid) RETURNS TABLE(subject_id uuid, part text, content jsonb)
+    LANGUAGE plpgsql STABLE
+    AS $$
+DECLARE
+  -- A null subject selects them all. A range, unlike an OR, lets one cached plan use an index in both cases.
+  low uuid := coalesce(subject, '00000000-0000-0000-0000-000000000000');
+  high uuid := coalesce(subject, 'ffffffff-ffff-ffff-ffff-ffffffffffff');
+BEGIN
+  CASE entry_kind
+  WHEN 'rule' THEN RETURN QUERY
+    SELECT r.id, '', jsonb_build_object('name', r.name, 'because', r.because, 'kinds', r.kinds,
+        'severities', r.severities, 'procedures', r.procedures, 'environment_kinds', r.environment_kinds,
+        'service_id', r.service_id, 'environment_id', r.environment_id, 'impacts', r.impacts, 'demand', r.demand,
+        'due_minutes', r.due_minutes, 'expires_minutes', r.expires_minutes, 'ladder', r.ladder,
+        'told_after', r.told_after, 'told_within_minutes', r.told_within_minutes)
+      FROM approvals_rule r WHERE r.organisation_id = organisation AND r.id BETWEEN low AND high AND r.active;
+  WHEN 'role' THEN RETURN QUERY  -- the part is the service or environment, or empty for the whole organisation
+    SELECT r.id, '', to_jsonb(r.rights) FROM accounts_role r
+     WHERE r.organisation_id = organisation AND r.id BETWEEN low AND high
+    UNION ALL
+    SELECT g.role_id, coalesce(g.environment_id, g.service_id)::text, to_jsonb(g.rights) FROM accounts_grant g
+     WHERE g.organisation_id = organisation AND g.role_id BETWEEN low AND high;
+  WHEN 'member' THEN RETURN QUERY  -- with the assignment's ID, so that revoking it ends the approval for good
+    SELECT h.role_id, h.person_id::text, to_jsonb(h.id) FROM accounts_roleholding h
+     WHERE h.organisation_id = organisation AND h.role_id BETWEEN low AND high;
+  WHEN 'substitute' THEN RETURN QUERY
+    SELECT s.role_id, s.person_id::text, 'true'::jsonb FROM accounts_substitute s
+     WHERE s.organisation_id = organisation AND s.role_id BETWEEN low AND high;
+  WHEN 'sso_group' THEN RETURN QUERY
+    SELECT DISTINCT m.role_id, m."group"::text, 'true'::jsonb FROM accounts_groupmapping m
+     WHERE m.organisation_id = organisation AND m.role_id BETWEEN low AND high;
+  WHEN 'break_glass' THEN RETURN QUERY
+    SELECT o.id, '', 'true'::jsonb FROM accounts_organisation o WHERE o.id = organisation AND o.break_glass_allowed;
+  WHEN 'environment' THEN RETURN QUERY
+    SELECT e.id, '', to_jsonb(e.kind) FROM deployments_environment e
+     WHERE e.organisation_id = organisation AND e.id BETWEEN low AND high AND e.archived_at IS NULL;
+  WHEN 'connection' THEN RETURN QUERY  -- the subject is the environment, and the part is the connection's role in it
+    SELECT link.environment_id, link.role::text, jsonb_build_object('id', c.id, 'provider', c.provider,
+        'base_url', c.base_url, 'settings', c.settings, 'runner', c.runner_id,
+        'enrolled_at', (SELECT floor(extract(epoch FROM r.enrolled_at) * 1000) FROM providers_runner r
+                         WHERE r.id = c.runner_id))
+      FROM deployments_environmentconnection link
+      JOIN providers_connection c ON c.id = link.connection_id
+      JOIN deployments_environment e ON e.id = link.environment_id AND e.archived_at IS NULL
+     WHERE link.organisation_id = organisation AND link.environment_id BETWEEN low AND high
+       AND can_change_systems(link.role, c.provider);
+  WHEN 'playbook' THEN RETURN QUERY
+    SELECT p.id, p.slug::text, to_jsonb(r.content_hash) FROM playbooks_playbook p
+      JOIN playbooks_revision r ON r.id = p.published_id
+     WHERE p.organisation_id = organisation AND p.id BETWEEN low AND high;
+  END CASE;
 END $$;
 
 CREATE FUNCTION public.redact_audit_events(organisation uuid, who uuid, pseudonym text, seek text, everywhere jsonb, theirs jsonb, after bigint, upto bigint) RETURNS integer
@@ -1565,6 +1872,7 @@ CREATE TABLE public.accounts_person (
     erased_at timestamp with time zone,
     invite_link_copied_by uuid,
     former_email character varying(254) DEFAULT ''::character varying NOT NULL,
+    former_duplicates uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     CONSTRAINT active_person_accepted_invitation CHECK (((NOT active) OR ((membership)::text = 'accepted'::text))),
     CONSTRAINT erased_person_is_deactivated CHECK (((erased_at IS NULL) OR ((NOT active) AND ((membership)::text = 'closed'::text) AND ((phone)::text = ''::text) AND (user_id IS NULL)))),
     CONSTRAINT person_without_address_has_no_access CHECK ((((former_email)::text = ''::text) OR ((NOT active) AND (user_id IS NULL) AND (NOT ((membership)::text = 'invited'::text))))),
@@ -1699,6 +2007,28 @@ BEGIN
     RAISE EXCEPTION 'A change to % has no audit event.', TG_TABLE_NAME USING ERRCODE = 'RG012';
   END IF;
   RETURN NULL;
+END $$;
+
+CREATE FUNCTION public.require_baseline_waiver(run public.rollbacks_rollback, plan jsonb, situation jsonb) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+  approved_kind text := get_baseline_entry(run.organisation_id, 'environment', run.environment_id, '') #>> '{}';
+  is_covered boolean := (SELECT bool_and(t.is_current AND t.is_approved) FROM list_plan_targets(run, plan) t);
+  production jsonb := jsonb_build_object('places', jsonb_build_array(jsonb_build_object(
+    'environment', run.environment_id, 'service', run.service_id, 'kind', 'production')));
+BEGIN
+  IF is_covered IS NULL THEN RETURN; END IF;  -- the plan changes nothing
+  IF NOT is_covered OR approved_kind IS NULL THEN
+    RAISE EXCEPTION 'The baseline does not have a connection that the plan changes.' USING ERRCODE = 'RG022';
+  END IF;
+  IF (plan ? 'production' OR lower(btrim(approved_kind)) NOT IN ('staging', 'preview', 'development')) AND NOT (
+       EXISTS (SELECT FROM list_baseline_rules(run.organisation_id, situation || production) r WHERE r.is_waiver)
+       AND EXISTS (SELECT FROM playbooks_revision r WHERE r.id = run.revision_id AND to_jsonb(r.content_hash)
+                     = get_baseline_entry(run.organisation_id, 'playbook', r.playbook_id, plan #>> '{playbook,slug}')))
+  THEN
+    RAISE EXCEPTION 'No waiver in the baseline covers this production change.' USING ERRCODE = 'RG022';
+  END IF;
 END $$;
 
 CREATE TABLE public.detection_standingagreement (
@@ -1865,6 +2195,20 @@ BEGIN
     RAISE EXCEPTION 'Step % of this plan is missing required approvals.', step.position USING ERRCODE = 'RG009';
   END IF;
 END $$;
+
+CREATE FUNCTION public.requires_approvers(q public.approvals_question, requirement jsonb) RETURNS boolean
+    LANGUAGE sql STABLE
+    AS $$
+  -- Whether the request has a slot for each `all_of` role, and enough slots that only `any_of` roles can fill.
+  SELECT NOT EXISTS (
+    SELECT FROM (SELECT jsonb_build_array(role) AS roles, 1 AS needed
+                   FROM jsonb_array_elements(requirement -> 'all_of') role
+                 UNION ALL
+                 SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
+                  WHERE requirement -> 'any_of' <> '[]') wanted
+     WHERE wanted.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
+                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ wanted.roles))
+$$;
 
 CREATE FUNCTION public.reserve_environment_names() RETURNS trigger
     LANGUAGE plpgsql
@@ -2262,6 +2606,30 @@ ALTER TABLE public.accounts_user_user_permissions ALTER COLUMN id ADD GENERATED 
     CACHE 1
 );
 
+CREATE TABLE public.approvals_baseline (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    number integer DEFAULT 0 NOT NULL,
+    changes jsonb NOT NULL,
+    hash character varying(64) DEFAULT ''::character varying NOT NULL,
+    authority character varying(20) NOT NULL,
+    person_id uuid,
+    approval_request_id uuid,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    CONSTRAINT approvals_baseline_number_check CHECK ((number >= 0)),
+    CONSTRAINT baseline_authority_is_valid CHECK (((authority)::text = ANY ((ARRAY['upgrade'::character varying, 'operator'::character varying, 'sole_approver'::character varying, 'approval'::character varying])::text[])))
+);
+
+CREATE TABLE public.approvals_baselineentry (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    baseline_id uuid NOT NULL,
+    kind character varying(20) NOT NULL,
+    subject_id uuid NOT NULL,
+    part text NOT NULL,
+    content jsonb NOT NULL
+);
+
 CREATE TABLE public.approvals_breakglass (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -2282,7 +2650,8 @@ CREATE TABLE public.approvals_controlchange (
     organisation_id uuid NOT NULL,
     question_id uuid NOT NULL,
     deed character varying(40) NOT NULL,
-    arguments jsonb NOT NULL
+    arguments jsonb NOT NULL,
+    binding jsonb DEFAULT '{}'::jsonb NOT NULL
 );
 
 CREATE TABLE public.approvals_debt (
@@ -2660,6 +3029,7 @@ CREATE TABLE public.communications_notice (
     trigger_id uuid,
     page_id uuid,
     alert_id uuid,
+    scope_ids uuid[],
     CONSTRAINT communications_notice_attempts_check CHECK ((attempts >= 0)),
     CONSTRAINT communications_notice_subscribers_check CHECK ((subscribers >= 0)),
     CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR ((device_id IS NULL) AND (person_id IS NOT NULL) AND ((way)::text = 'mail'::text)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL) AND ((way)::text = 'phone'::text)))),
@@ -3554,6 +3924,17 @@ CREATE TABLE public.incidents_note (
     CONSTRAINT times_are_plausible CHECK (((occurred_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (occurred_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))
 );
 
+CREATE TABLE public.incidents_retainedassessment (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    incident_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    severity character varying(2) NOT NULL,
+    impacts character varying(20)[] NOT NULL,
+    changed_by_id uuid,
+    expires_at timestamp with time zone
+);
+
 CREATE TABLE public.incidents_searchdocument (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4335,6 +4716,18 @@ ALTER TABLE ONLY public.accounts_user_user_permissions
 ALTER TABLE ONLY public.accounts_user_user_permissions
     ADD CONSTRAINT accounts_user_user_permissions_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT approvals_baseline_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT approvals_baseline_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.approvals_baselineentry
+    ADD CONSTRAINT approvals_baselineentry_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.approvals_baselineentry
+    ADD CONSTRAINT approvals_baselineentry_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.approvals_breakglass
     ADD CONSTRAINT approvals_breakglass_pkey PRIMARY KEY (id);
 
@@ -4902,6 +5295,12 @@ ALTER TABLE ONLY public.incidents_note
 ALTER TABLE ONLY public.incidents_note
     ADD CONSTRAINT incidents_note_wall UNIQUE (organisation_id, id);
 
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedassessment_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedassessment_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.incidents_searchdocument
     ADD CONSTRAINT incidents_searchdocument_pkey PRIMARY KEY (id);
 
@@ -4934,6 +5333,12 @@ ALTER TABLE ONLY public.rollbacks_attempt
 
 ALTER TABLE ONLY public.playbooks_unsaved
     ADD CONSTRAINT one_autosaved_form_per_page UNIQUE NULLS NOT DISTINCT (person_id, playbook_id, place);
+
+ALTER TABLE ONLY public.approvals_baselineentry
+    ADD CONSTRAINT one_baseline_entry_per_setting UNIQUE (organisation_id, kind, subject_id, part);
+
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT one_baseline_per_number UNIQUE (organisation_id, number);
 
 ALTER TABLE ONLY public.databases_schemabaseline
     ADD CONSTRAINT one_baseline_per_period_and_database UNIQUE (live_period_id, database_key);
@@ -5894,6 +6299,12 @@ CREATE INDEX incidents_note_author_id_a7519d4a ON public.incidents_note USING bt
 
 CREATE INDEX incidents_note_incident_id_55e12012 ON public.incidents_note USING btree (incident_id);
 
+CREATE INDEX incidents_retainedassessment_changed_by_id_e7fce8dc ON public.incidents_retainedassessment USING btree (changed_by_id);
+
+CREATE INDEX incidents_retainedassessment_environment_id_ed7ee737 ON public.incidents_retainedassessment USING btree (environment_id);
+
+CREATE INDEX incidents_retainedassessment_incident_id_8b47d65e ON public.incidents_retainedassessment USING btree (incident_id);
+
 CREATE INDEX incidents_searchdocument_incident_id_0904df15 ON public.incidents_searchdocument USING btree (incident_id);
 
 CREATE INDEX incidents_searchdocument_survivor_id_2f8812d0 ON public.incidents_searchdocument USING btree (survivor_id);
@@ -6180,6 +6591,12 @@ CREATE TRIGGER attempt_is_never_deleted BEFORE DELETE ON public.rollbacks_attemp
 
 CREATE CONSTRAINT TRIGGER attempt_is_recorded AFTER INSERT OR UPDATE ON public.rollbacks_attempt DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_state_change_event();
 
+CREATE TRIGGER baseline_is_applied AFTER INSERT ON public.approvals_baseline FOR EACH ROW EXECUTE FUNCTION public.apply_baseline();
+
+CREATE TRIGGER baseline_is_authorised BEFORE INSERT ON public.approvals_baseline FOR EACH ROW EXECUTE FUNCTION public.check_baseline();
+
+CREATE TRIGGER baseline_is_immutable BEFORE DELETE OR UPDATE ON public.approvals_baseline FOR EACH ROW EXECUTE FUNCTION public.reject_change();
+
 CREATE TRIGGER bind_connection_credentials BEFORE INSERT ON public.providers_connection FOR EACH ROW WHEN ((new.credentials_destination IS NULL)) EXECUTE FUNCTION public.bind_connection_credentials();
 
 CREATE TRIGGER break_glass_excludes_enabling_user BEFORE INSERT ON public.approvals_breakglass FOR EACH ROW EXECUTE FUNCTION public.check_break_glass_user();
@@ -6187,6 +6604,8 @@ CREATE TRIGGER break_glass_excludes_enabling_user BEFORE INSERT ON public.approv
 CREATE CONSTRAINT TRIGGER break_glass_is_recorded AFTER INSERT OR UPDATE ON public.approvals_breakglass DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_audit_event();
 
 CREATE TRIGGER break_glass_is_time_limited BEFORE INSERT OR DELETE OR UPDATE ON public.approvals_breakglass FOR EACH ROW WHEN ((NOT public.is_erasure_running())) EXECUTE FUNCTION public.check_break_glass_session();
+
+CREATE TRIGGER break_glass_was_approved BEFORE INSERT ON public.approvals_breakglass FOR EACH ROW EXECUTE FUNCTION public.check_break_glass_baseline();
 
 CREATE TRIGGER completion_is_immutable BEFORE DELETE OR UPDATE ON public.checklists_tick FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
@@ -6199,6 +6618,8 @@ CREATE TRIGGER control_change_is_immutable BEFORE UPDATE ON public.approvals_con
 CREATE TRIGGER count_operator_decision AFTER UPDATE ON public.rollbacks_step FOR EACH ROW EXECUTE FUNCTION public.count_operator_decision();
 
 CREATE CONSTRAINT TRIGGER drill_is_recorded AFTER INSERT OR UPDATE ON public.drills_drill DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_state_change_event();
+
+CREATE TRIGGER entries_follow_the_baseline BEFORE INSERT OR DELETE OR UPDATE ON public.approvals_baselineentry FOR EACH ROW WHEN ((pg_trigger_depth() = 0)) EXECUTE FUNCTION public.reject_change();
 
 CREATE TRIGGER erasure_preserves_plan_hash BEFORE UPDATE ON public.rollbacks_plan FOR EACH ROW WHEN (public.is_erasure_running()) EXECUTE FUNCTION public.preserve_approved_hash();
 
@@ -6314,6 +6735,8 @@ CREATE TRIGGER start_in_production_requires_approval BEFORE INSERT OR UPDATE OF 
 
 CREATE TRIGGER start_requires_independent_approver BEFORE INSERT OR UPDATE OF state ON public.rollbacks_rollback FOR EACH ROW WHEN (((new.state)::text = 'queued'::text)) EXECUTE FUNCTION public.check_rollback_approver_independence();
 
+CREATE TRIGGER start_satisfies_baseline BEFORE INSERT OR UPDATE OF state ON public.rollbacks_rollback FOR EACH ROW WHEN (((new.state)::text = 'queued'::text)) EXECUTE FUNCTION public.check_start_against_baseline();
+
 CREATE TRIGGER step_approval_is_granted BEFORE UPDATE OF state, agreement ON public.rollbacks_step FOR EACH ROW WHEN (((new.agreement)::text <> ''::text)) EXECUTE FUNCTION public.check_step_approval();
 
 CREATE TRIGGER step_approval_requirement_is_immutable BEFORE UPDATE OF agreement ON public.rollbacks_step FOR EACH ROW WHEN ((((new.agreement)::text = ''::text) <> ((old.agreement)::text = ''::text))) EXECUTE FUNCTION public.reject_approval_requirement_change();
@@ -6321,6 +6744,8 @@ CREATE TRIGGER step_approval_requirement_is_immutable BEFORE UPDATE OF agreement
 CREATE CONSTRAINT TRIGGER step_is_recorded AFTER INSERT OR UPDATE ON public.rollbacks_step DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_state_change_event();
 
 CREATE TRIGGER superseded_state_is_final BEFORE UPDATE OF state ON public.rollbacks_rollback FOR EACH ROW WHEN ((((old.state)::text = 'superseded'::text) AND ((new.state)::text <> 'superseded'::text))) EXECUTE FUNCTION public.reject_superseded_transition();
+
+CREATE TRIGGER suspected_duplicates_are_kept BEFORE UPDATE OF name, email, user_id, former_duplicates ON public.accounts_person FOR EACH ROW EXECUTE FUNCTION public.keep_suspected_duplicates();
 
 CREATE TRIGGER text_is_indexed AFTER INSERT OR DELETE OR UPDATE OF text, audience, incident_id ON public.communications_update FOR EACH ROW EXECUTE FUNCTION public.refresh_search_documents('id');
 
@@ -6498,6 +6923,21 @@ ALTER TABLE ONLY public.accounts_user_user_permissions
 
 ALTER TABLE ONLY public.accounts_user_user_permissions
     ADD CONSTRAINT accounts_user_user_p_user_id_e4f0a161_fk_accounts_ FOREIGN KEY (user_id) REFERENCES public.accounts_user(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT approvals_baseline_approval_request_wall FOREIGN KEY (organisation_id, approval_request_id) REFERENCES public.approvals_question(organisation_id, id);
+
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT approvals_baseline_organisation_id_f0dfd7d1_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.approvals_baseline
+    ADD CONSTRAINT approvals_baseline_person_wall FOREIGN KEY (organisation_id, person_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.approvals_baselineentry
+    ADD CONSTRAINT approvals_baselineen_organisation_id_b4430209_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.approvals_baselineentry
+    ADD CONSTRAINT approvals_baselineentry_baseline_wall FOREIGN KEY (organisation_id, baseline_id) REFERENCES public.approvals_baseline(organisation_id, id);
 
 ALTER TABLE ONLY public.approvals_breakglass
     ADD CONSTRAINT approvals_breakglass_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
@@ -7309,6 +7749,18 @@ ALTER TABLE ONLY public.incidents_note
 ALTER TABLE ONLY public.incidents_note
     ADD CONSTRAINT incidents_note_organisation_id_a7b46369_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedas_organisation_id_f37c1439_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedassessment_changed_by_wall FOREIGN KEY (organisation_id, changed_by_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedassessment_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.incidents_retainedassessment
+    ADD CONSTRAINT incidents_retainedassessment_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
+
 ALTER TABLE ONLY public.incidents_searchdocument
     ADD CONSTRAINT incidents_searchdocu_organisation_id_4959dde1_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -7639,6 +8091,10 @@ ALTER TABLE public.accounts_token ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.accounts_turn ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.approvals_baseline ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.approvals_baselineentry ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.approvals_breakglass ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.approvals_controlchange ENABLE ROW LEVEL SECURITY;
@@ -7799,6 +8255,8 @@ ALTER TABLE public.incidents_incident ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.incidents_note ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.incidents_retainedassessment ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.incidents_searchdocument ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.incidents_severitymeaning ENABLE ROW LEVEL SECURITY;
@@ -7838,6 +8296,10 @@ CREATE POLICY organisation_wall ON public.accounts_substitute USING ((NULLIF(COA
 CREATE POLICY organisation_wall ON public.accounts_token USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.accounts_turn USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.approvals_baseline USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.approvals_baselineentry USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.approvals_breakglass USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -7998,6 +8460,8 @@ CREATE POLICY organisation_wall ON public.incidents_client USING ((NULLIF(COALES
 CREATE POLICY organisation_wall ON public.incidents_incident USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.incidents_note USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.incidents_retainedassessment USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.incidents_searchdocument USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8173,6 +8637,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('accounts', '0015_scim', now()),
     ('accounts', '0016_scim_identity', now()),
     ('accounts', '0017_released_addresses', now()),
+    ('accounts', '0018_former_duplicates', now()),
     ('approvals', '0001_initial', now()),
     ('approvals', '0001_tables', now()),
     ('approvals', '0002_initial', now()),
@@ -8196,6 +8661,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('approvals', '0012_independent_participants', now()),
     ('approvals', '0013_rename_constraints', now()),
     ('approvals', '0014_assistant_proposals', now()),
+    ('approvals', '0015_baseline', now()),
+    ('approvals', '0016_enforce_baseline', now()),
     ('auth', '0001_initial', now()),
     ('auth', '0002_alter_permission_name_max_length', now()),
     ('auth', '0003_alter_user_email_max_length', now()),
@@ -8248,6 +8715,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('communications', '0016_notification_alert', now()),
     ('communications', '0017_update_subject', now()),
     ('communications', '0018_check_summary_threshold', now()),
+    ('communications', '0019_notification_scope', now()),
     ('contenttypes', '0001_initial', now()),
     ('contenttypes', '0002_remove_content_type_name', now()),
     ('databases', '0001_schema_snapshots', now()),
@@ -8349,6 +8817,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('incidents', '0013_search_triggers', now()),
     ('incidents', '0014_assistant_incidents', now()),
     ('incidents', '0015_fallback_severity', now()),
+    ('incidents', '0016_retained_assessments', now()),
     ('mfa', '0001_initial', now()),
     ('mfa', '0002_authenticator_timestamps', now()),
     ('mfa', '0003_authenticator_type_uniq', now()),

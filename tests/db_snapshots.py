@@ -115,7 +115,9 @@ def shared_rows(max_age_seconds: float = 20) -> Callable[[Callable[P, T]], Calla
         def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
             state, arguments = _setup_state.get(), [*args, *kwargs.values()]
             uses_test_database = connection.settings_dict["NAME"] == get_clone_name()
-            if state is None or not state.can_share or not uses_test_database:
+            # Starting a browser replaces the thread's connection, and queries on the new one are not watched.
+            is_watched = state is not None and state.watch_query in connection.execute_wrappers
+            if not is_watched or not state.can_share or not uses_test_database:
                 return build(*args, **kwargs)
             argument_keys = tuple(state.get_argument_key(argument) for argument in arguments)
             if None in argument_keys:

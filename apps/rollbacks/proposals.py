@@ -257,14 +257,19 @@ def propose(
         approved_at=now if auto_start else None,
         wake_at=now,
     )
-    with translate_vote_errors(approval_request) if auto_start else nullcontext():
-        rollback.save(force_insert=True)
+    _insert(rollback)
     _create_steps(rollback, draft)
     checklists.open_checklists(rollback, "before")  # those to complete before the run
     _record_proposal(rollback, proposal_input, draft)
     if auto_start:
         begin_or_enqueue(rollback, requester)
     return rollback
+
+
+def _insert(rollback: Rollback) -> None:
+    """Insert the run. Postgres checks one that is queued at once against the baseline, which may have just changed."""
+    with translate_vote_errors(rollback.approval_request) if rollback.approved_at else nullcontext():
+        rollback.save(force_insert=True)
 
 
 def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> None:

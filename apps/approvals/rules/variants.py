@@ -37,8 +37,9 @@ def list_outcomes(
     """Return the rules selected for each variant that has any, starting with the request as it stands."""
     assessed = [Variant(situation, configuration.live_rules, subject_rule)]
     assessed += _iter_assessed_variants(assessed[0])
+    further = [other for variant in assessed for other in _iter_further_variants(configuration, variant)]
     outcomes = []
-    for variant in [*assessed, *(other for one in assessed for other in _iter_further_variants(configuration, one))]:
+    for variant in [*assessed, *further]:
         selection = select_with_minimums(variant.rules, configuration.roles, variant.situation, variant.subject_rule)
         if selection is None:
             continue

@@ -82,10 +82,11 @@ def test_subject_is_reviewed_and_cannot_change_afterwards(incident, ian, rule, c
 
 
 @pytest.mark.django_db(transaction=True)
-def test_chat_approval_card_shows_the_subject(slack, incident, ian, rule, cleo):
+def test_chat_card_without_the_subject_offers_no_vote(slack, incident, ian, rule, cleo):
     post_update(incident, by=ian, audience="public", subject="Sorry again", text="Links fail.")
     workspace.deliver()
-    assert "Sorry again" in str(slack.find_message("Pending approval"))
+    card = str(slack.find_message("Pending approval"))
+    assert ("Review request" in card, "Approve" in card) == (True, False)
 
 
 def test_subject_with_unfilled_placeholder_is_rejected(incident, ian):

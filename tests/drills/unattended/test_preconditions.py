@@ -29,6 +29,7 @@ from apps.releases.tracking.live_release import record_went_live
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from tests.approvals.baseline import approve_configuration
 from tests.drills.support.preconditions import update_pre_approval
 from tests.drills.unattended.conftest import PLAYBOOK
 from tests.providers.factories import ConnectionFactory
@@ -147,8 +148,9 @@ TEMPORARY_CONDITIONS = {
     "is pinned": lambda scenario: record_went_live(scenario.environment, scenario.bad, by=SYSTEM, pinned=True),
     "no default rollback target": lambda scenario: Deployment.objects.filter(good=True).update(good=False),
     "within an hour": lambda scenario: DrillSchedule.objects.update(next_run_at=F("next_run_at") - timedelta(hours=2)),
-    "no longer an eligible approver": lambda scenario: RoleAssignment.objects.filter(person=scenario.cleo).update(
-        person=scenario.mallory
+    "no longer an eligible approver": lambda scenario: (
+        RoleAssignment.objects.filter(person=scenario.cleo).update(person=scenario.mallory),
+        approve_configuration(),
     ),
 }
 
