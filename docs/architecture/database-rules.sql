@@ -25,6 +25,21 @@ AS $function$
                       AND off_step.position > on_step.position AND off_step.state = 'succeeded')
 $function$;
 
+CREATE OR REPLACE FUNCTION public.apply_baseline()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+  DELETE FROM approvals_baselineentry e
+   USING jsonb_to_recordset(NEW.changes) AS c (kind text, subject_id uuid, part text, content jsonb)
+   WHERE (e.organisation_id, e.kind, e.subject_id, e.part) = (NEW.organisation_id, c.kind, c.subject_id, c.part);
+  INSERT INTO approvals_baselineentry (id, organisation_id, baseline_id, kind, subject_id, part, content)
+  SELECT gen_random_uuid(), NEW.organisation_id, NEW.id, c.*
+    FROM jsonb_to_recordset(NEW.changes) AS c (kind text, subject_id uuid, part text, content jsonb)
+   WHERE c.content IS NOT NULL;
+  RETURN NULL;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.apply_redactions(said bytea, words jsonb)
  RETURNS bytea
  LANGUAGE plpgsql
@@ -151,6 +166,15 @@ CREATE OR REPLACE FUNCTION public.build_search_vector(content text)
  IMMUTABLE PARALLEL SAFE
 RETURN strip(to_tsvector('english'::regconfig, regexp_replace(fold_search_text(content), '[^[:alnum:]]+'::text, ' '::text, 'g'::text)));
 
+CREATE OR REPLACE FUNCTION public.can_change_systems(role text, provider text)
+ RETURNS boolean
+ LANGUAGE sql
+ IMMUTABLE
+AS $function$
+  -- Notifications change nothing, but the generic HTTP provider can send any request, whatever its role.
+  SELECT role NOT IN ('chat','mail','paging','phone','status','tracker') OR provider = 'http'
+$function$;
+
 CREATE OR REPLACE FUNCTION public.chain_audit_event()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -266,6 +290,57 @@ BEGIN
     END IF;
   END IF;
   RAISE EXCEPTION 'The audit log is append-only.' USING ERRCODE = 'RG011';
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.check_baseline()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  previous approvals_baseline;
+  change approvals_controlchange;
+BEGIN
+  PERFORM lock_baseline(NEW.organisation_id);
+  SELECT b.number, b.hash INTO previous.number, previous.hash FROM approvals_baseline b
+   WHERE b.organisation_id = NEW.organisation_id ORDER BY b.number DESC LIMIT 1;
+  NEW.number := coalesce(previous.number, 0) + 1;
+  NEW.hash := encode(sha256(convert_to(coalesce(previous.hash, '') || NEW.changes::text, 'UTF8')), 'hex');
+
+  IF NEW.authority = 'upgrade' AND NEW.number > 1 THEN
+    RAISE EXCEPTION 'An upgrade can create only the first baseline.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'sole_approver'
+        AND (NEW.person_id IS NULL OR has_other_baseline_approver(NEW.organisation_id, NEW.person_id)) THEN
+    RAISE EXCEPTION 'Another user must approve this change to the baseline.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'approval' THEN
+    IF NOT has_baseline_vote(NEW.organisation_id, NEW.approval_request_id) THEN
+      RAISE EXCEPTION 'No approver under the previous baseline approved this change.' USING ERRCODE = 'RG023';
+    END IF;
+    -- Each entry was either listed in the request, or is what the approved action has just written.
+    SELECT * INTO change FROM approvals_controlchange c WHERE c.question_id = NEW.approval_request_id;
+    IF EXISTS (
+      SELECT FROM (
+        SELECT * FROM jsonb_to_recordset(NEW.changes) AS e (kind text, subject_id uuid, part text, content jsonb)
+        EXCEPT
+        SELECT * FROM jsonb_to_recordset(change.binding -> 'changes')
+                      AS listed (kind text, subject_id uuid, part text, live jsonb)) e
+       WHERE change.deed = 'baseline.review' OR e.content IS DISTINCT FROM (
+         SELECT c.content FROM read_configuration(NEW.organisation_id, e.kind, e.subject_id) c WHERE c.part = e.part))
+    THEN
+      RAISE EXCEPTION 'The change to the baseline differs from what was approved.' USING ERRCODE = 'RG023';
+    END IF;
+  END IF;
+  RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.check_break_glass_baseline()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+  IF get_baseline_entry(NEW.organisation_id, 'break_glass', NEW.organisation_id, '') IS NULL THEN
+    RAISE EXCEPTION 'Break-glass is not enabled in the baseline.' USING ERRCODE = 'RG015';
+  END IF;
+  RETURN NEW;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.check_break_glass_session()
@@ -658,6 +733,54 @@ BEGIN
   RETURN NEW;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.check_start_against_baseline()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  q approvals_question;
+  plan jsonb;
+  situation jsonb;
+  is_met boolean;
+BEGIN
+  IF TG_OP = 'UPDATE' AND OLD.state <> 'awaiting_approval' THEN RETURN NEW; END IF;
+  SELECT * INTO q FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  IF q.break_glass_id IS NOT NULL THEN RETURN NEW; END IF;
+  SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p WHERE p.id = NEW.plan_id;
+  situation := coalesce(q.rule #> '{decided_by,situation}', jsonb_build_object(  -- missing in the oldest requests
+    'severity', plan #> '{incident,severity}', 'procedure', plan #> '{playbook,slug}'));
+
+  IF q.beforehand_id IS NOT NULL AND NOT EXISTS (
+      SELECT FROM detection_standingagreement a JOIN approvals_question advance ON advance.id = a.question_id
+       WHERE a.question_id = q.beforehand_id AND advance.rule -> 'also' IS NOT DISTINCT FROM q.rule -> 'also'
+         AND a.configuration_hash = environment_configuration_hash(NEW.environment_id)
+         AND NOT EXISTS (SELECT FROM list_plan_targets(NEW, plan) t WHERE NOT t.is_current)) THEN
+    RAISE EXCEPTION 'The environment, a connection or the approvers changed after the pre-approval.'
+      USING ERRCODE = 'RG017';
+  END IF;
+
+  IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.question_id = q.id) THEN
+    IF EXISTS (SELECT FROM approvals_rule r WHERE r.organisation_id = NEW.organisation_id AND r.active
+                  AND r.demand ? 'alone')
+       AND 1 >= (SELECT count(DISTINCT a.person_id) FROM list_usable_assignments(NEW.organisation_id) a
+                  WHERE a.permissions && '{propose,approve}') THEN
+      RETURN NEW;  -- self-approval in a team of one
+    END IF;
+    PERFORM require_baseline_waiver(NEW, plan, situation);
+  END IF;
+
+  -- Precedence decides which rule wins, but the winner is always a matching rule. Additive rules always apply.
+  SELECT bool_or(requires_approvers(q, r.rule -> 'demand')) FILTER (WHERE r.rule -> 'impacts' <> '["privacy"]')
+           IS NOT false
+         AND bool_and(requires_approvers(q, r.rule -> 'demand')) FILTER (WHERE r.rule -> 'impacts' = '["privacy"]')
+           IS NOT false
+    INTO is_met FROM list_baseline_rules(NEW.organisation_id, situation) r WHERE NOT r.is_waiver;
+  IF NOT is_met THEN
+    RAISE EXCEPTION 'The approvers do not satisfy the rules in the baseline.' USING ERRCODE = 'RG022';
+  END IF;
+  RETURN NEW;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.check_step_approval()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -725,6 +848,28 @@ BEGIN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.compare_with_baseline(organisation uuid, selectors jsonb)
+ RETURNS TABLE(kind text, subject_id uuid, part text, approved jsonb, live jsonb)
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+  s record;
+BEGIN
+  FOR s IN SELECT * FROM jsonb_to_recordset(selectors) AS selector (kind text, subject_id uuid, part text) LOOP
+    RETURN QUERY
+      SELECT s.kind, v.subject_id, v.part, (array_agg(v.content) FILTER (WHERE v.is_approved))[1],
+             (array_agg(v.content) FILTER (WHERE NOT v.is_approved))[1]
+        FROM (SELECT e.subject_id, e.part, e.content, true AS is_approved FROM approvals_baselineentry e
+               WHERE e.organisation_id = organisation AND e.kind = s.kind AND e.subject_id
+                     BETWEEN coalesce(s.subject_id, '00000000-0000-0000-0000-000000000000')
+                         AND coalesce(s.subject_id, 'ffffffff-ffff-ffff-ffff-ffffffffffff')
+              UNION ALL
+              SELECT c.*, false FROM read_configuration(organisation, s.kind, s.subject_id) c) v
+       WHERE s.part IS NULL OR v.part = s.part GROUP BY v.subject_id, v.part;
+  END LOOP;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.connection_destination(c providers_connection)
@@ -842,7 +987,7 @@ AS $function$
   SELECT encode(sha256(convert_to(jsonb_build_array(s.slug, e.name, e.kind, e.public_url, e.serving, (
       SELECT jsonb_object_agg(link.role, jsonb_build_array(c.id, c.version, c.base_url, c.settings, c.runner_id))
         FROM deployments_environmentconnection link JOIN providers_connection c ON c.id = link.connection_id
-       WHERE link.environment_id = e.id AND link.role NOT IN ('chat','mail','paging','phone','status','tracker')
+       WHERE link.environment_id = e.id AND can_change_systems(link.role, c.provider)
     ))::text, 'UTF8')), 'hex')
     FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id WHERE e.id = environment
 $function$;
@@ -1075,6 +1220,16 @@ BEGIN
   RETURN NEW;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.get_baseline_entry(organisation uuid, entry_kind text, subject uuid, entry_part text)
+ RETURNS jsonb
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+BEGIN
+  RETURN (SELECT e.content FROM approvals_baselineentry e WHERE e.organisation_id = organisation
+             AND e.kind = entry_kind AND e.subject_id = subject AND e.part = entry_part);
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.guard_runner()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -1116,6 +1271,33 @@ BEGIN
     RAISE EXCEPTION 'The result of a runner job is final.' USING ERRCODE = 'RG021';
   END IF;
   RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.has_baseline_vote(organisation uuid, request uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+BEGIN
+  -- Whether this transaction used a vote on the request by an approver under the baseline.
+  RETURN EXISTS (
+    SELECT FROM approvals_question q
+      JOIN approvals_vote v ON v.question_id = q.id AND v.decision = 'approve' AND v.withdrawn_at IS NULL
+      JOIN accounts_roleholding h ON h.person_id = v.person_id,
+      unnest('{approve,approve_restores,approve_destruction}'::text[]) permission
+     WHERE q.organisation_id = organisation AND q.id = request AND q.state = 'granted'
+       AND v.consumed_at >= transaction_timestamp() AND is_permission_approved(h.id, permission, NULL));
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.has_other_baseline_approver(organisation uuid, person uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+BEGIN
+  RETURN EXISTS (SELECT FROM list_usable_assignments(organisation) a
+                  WHERE a.person_id <> person AND 'approve' = ANY (a.permissions)
+                    AND is_permission_approved(a.id, 'approve', NULL));
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.identity_match_keys(email text, name text)
@@ -1161,6 +1343,24 @@ BEGIN
   RETURN current_user::regrole::oid = (SELECT relowner FROM pg_class WHERE oid = 'timeline_event'::regclass);
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.is_permission_approved(assignment uuid, permission text, scope text)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+BEGIN
+  -- The baseline governs only the permissions to approve.
+  IF permission NOT IN ('approve', 'approve_restores', 'approve_destruction') THEN RETURN true; END IF;
+  RETURN EXISTS (
+    SELECT FROM accounts_roleholding h
+      JOIN approvals_baselineentry member ON (member.organisation_id, member.kind, member.subject_id, member.part)
+                                           = (h.organisation_id, 'member', h.role_id, h.person_id::text)
+      JOIN approvals_baselineentry role ON (role.organisation_id, role.kind, role.subject_id)
+                                         = (h.organisation_id, 'role', h.role_id)
+     WHERE h.id = assignment AND member.content = to_jsonb(h.id)
+       AND (scope IS NULL OR role.part IN ('', scope)) AND role.content ? permission);
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.is_tenant_accessible(organisation uuid)
  RETURNS boolean
  LANGUAGE sql
@@ -1195,7 +1395,59 @@ AS $function$
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
           SELECT 1 FROM accounts_substitute x JOIN accounts_role named ON named.id = x.role_id
-          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)))))
+          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)
+            AND get_baseline_entry(x.organisation_id, 'substitute', x.role_id, p.id::text) IS NOT NULL))))
+$function$;
+
+CREATE OR REPLACE FUNCTION public.keep_suspected_duplicates()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+  NEW.former_duplicates := OLD.former_duplicates;
+  IF (NEW.name, NEW.email, NEW.user_id) IS DISTINCT FROM (OLD.name, OLD.email, OLD.user_id) THEN
+    NEW.former_duplicates := ARRAY(
+      SELECT unnest(OLD.former_duplicates) UNION
+      SELECT p.other FROM possible_duplicate_accounts(OLD.organisation_id) p
+       WHERE p.one = OLD.id AND p.same IN ('name', 'mailbox'));
+  END IF;
+  RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.list_baseline_rules(organisation uuid, situation jsonb)
+ RETURNS TABLE(rule jsonb, is_waiver boolean)
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- The baseline's rules that match a start, other than self-approval.
+  SELECT rule, coalesce(rule #> '{demand,all_of}', '[]') = '[]' AND coalesce(rule #> '{demand,any_of}', '[]') = '[]'
+    FROM approvals_baselineentry e, LATERAL (SELECT e.content AS rule) r
+   WHERE e.organisation_id = organisation AND e.kind = 'rule' AND NOT rule -> 'demand' ? 'alone'
+     AND (rule -> 'kinds' = '[]' OR rule -> 'kinds' ? 'rollback.start')
+     AND (rule -> 'severities' = '[]' OR rule -> 'severities' ? (situation ->> 'severity'))
+     AND (rule -> 'procedures' = '[]' OR rule -> 'procedures' ? (situation ->> 'procedure'))
+     AND (rule -> 'impacts' = '[]'
+          OR rule -> 'impacts' ?| ARRAY(SELECT jsonb_array_elements_text(situation -> 'impacts')))
+     AND EXISTS (SELECT FROM jsonb_array_elements(situation -> 'places') scope
+                  WHERE rule -> 'service_id' IN ('null', scope -> 'service')
+                    AND rule -> 'environment_id' IN ('null', scope -> 'environment')
+                    AND (rule -> 'environment_kinds' = '[]' OR rule -> 'environment_kinds' ? (scope ->> 'kind')))
+$function$;
+
+CREATE OR REPLACE FUNCTION public.list_plan_targets(run rollbacks_rollback, plan jsonb)
+ RETURNS TABLE(is_current boolean, is_approved boolean)
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- For each step that changes something: whether its connection is the environment's, and is in the baseline.
+  SELECT coalesce(live.content ->> 'id' = step #>> '{connection,id}', false),
+         coalesce(live.content = get_baseline_entry(run.organisation_id, 'connection', run.environment_id, live.part),
+                  false)
+    FROM jsonb_array_elements(plan -> 'steps') step
+    LEFT JOIN read_configuration(run.organisation_id, 'connection', run.environment_id) live
+           ON live.part = step ->> 'role'
+   WHERE step ->> 'kind' = 'action' AND can_change_systems(step ->> 'role', step ->> 'provider')
+     AND (step ->> 'risk' <> 'safe' OR step ->> 'role' = 'flags' OR step ->> 'action' IN ('flags_on', 'flags_off'))
 $function$;
 
 CREATE OR REPLACE FUNCTION public.list_search_sources()
@@ -1233,6 +1485,27 @@ CREATE OR REPLACE FUNCTION public.list_short_substrings(content text)
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE COST 1000
 RETURN (string_to_array(content, NULL::text) || ARRAY(SELECT (pairs.head || pairs.tail) FROM UNNEST(string_to_array(list_short_substrings.content, NULL::text), string_to_array(substr(list_short_substrings.content, 2), NULL::text)) pairs(head, tail) WHERE ((pairs.head <> ' '::text) AND (pairs.tail <> ' '::text))));
+
+CREATE OR REPLACE FUNCTION public.list_usable_assignments(organisation uuid)
+ RETURNS TABLE(id uuid, person_id uuid, permissions text[])
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- The role assignments of the people who can sign in, each with its permissions in any scope.
+  SELECT h.id, h.person_id, r.rights::text[] || ARRAY(SELECT unnest(g.rights)::text FROM accounts_grant g
+                                                       WHERE g.role_id = r.id)
+    FROM accounts_roleholding h JOIN accounts_role r ON r.id = h.role_id
+    JOIN accounts_person p ON p.id = h.person_id AND p.active
+    JOIN accounts_user u ON u.id = p.user_id AND u.is_active AND (u.password NOT LIKE '!%' OR u.last_login IS NOT NULL)
+   WHERE h.organisation_id = organisation
+$function$;
+
+CREATE OR REPLACE FUNCTION public.lock_baseline(organisation uuid)
+ RETURNS void
+ LANGUAGE sql
+AS $function$
+  SELECT pg_advisory_xact_lock(hashtext('approval-baseline'), hashtext(organisation::text))
+$function$;
 
 CREATE OR REPLACE FUNCTION public.mark_deployment_unlinked()
  RETURNS trigger
@@ -1380,7 +1653,8 @@ AS $function$
         WHERE g.group_id = r.group_id AND a.codename = q."right" AND (
           (c.app_label = 'accounts' AND c.model = 'organisation' AND g.object_pk = q.organisation_id::text)
           OR (c.app_label = 'deployments' AND c.model = 'service' AND g.object_pk = q.service_id::text)
-          OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text)))
+          OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text))
+          AND is_permission_approved(h.id, q."right", g.object_pk))
 $function$;
 
 CREATE OR REPLACE FUNCTION public.planned_step(organisation uuid, rollback uuid, place integer)
@@ -1422,6 +1696,10 @@ AS $function$
     UNION ALL SELECT k.id, k.copier, 'link', 2 FROM controllers k
     UNION ALL SELECT k.copier, k.id, 'link', 2 FROM controllers k
     UNION ALL SELECT a.id, b.id, 'copier', 3 FROM controllers a JOIN controllers b ON b.copier = a.copier
+    UNION ALL SELECT pair.one, pair.other, 'former', 4
+      FROM accounts_person p, unnest(p.former_duplicates) former,
+           LATERAL (VALUES (p.id, former), (former, p.id)) pair (one, other)
+     WHERE p.organisation_id = organisation
   )
   SELECT DISTINCT ON (m.one, m.other) m.one, m.other, m.same FROM matches m
    WHERE m.one <> m.other
@@ -1436,6 +1714,61 @@ AS $function$
 BEGIN
   NEW.approved_hash := OLD.hash;
   RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.read_configuration(organisation uuid, entry_kind text, subject uuid)
+ RETURNS TABLE(subject_id uuid, part text, content jsonb)
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+  -- A null subject selects them all. A range, unlike an OR, lets one cached plan use an index in both cases.
+  low uuid := coalesce(subject, '00000000-0000-0000-0000-000000000000');
+  high uuid := coalesce(subject, 'ffffffff-ffff-ffff-ffff-ffffffffffff');
+BEGIN
+  CASE entry_kind
+  WHEN 'rule' THEN RETURN QUERY
+    SELECT r.id, '', jsonb_build_object('name', r.name, 'because', r.because, 'kinds', r.kinds,
+        'severities', r.severities, 'procedures', r.procedures, 'environment_kinds', r.environment_kinds,
+        'service_id', r.service_id, 'environment_id', r.environment_id, 'impacts', r.impacts, 'demand', r.demand,
+        'due_minutes', r.due_minutes, 'expires_minutes', r.expires_minutes, 'ladder', r.ladder,
+        'told_after', r.told_after, 'told_within_minutes', r.told_within_minutes)
+      FROM approvals_rule r WHERE r.organisation_id = organisation AND r.id BETWEEN low AND high AND r.active;
+  WHEN 'role' THEN RETURN QUERY  -- the part is the service or environment, or empty for the whole organisation
+    SELECT r.id, '', to_jsonb(r.rights) FROM accounts_role r
+     WHERE r.organisation_id = organisation AND r.id BETWEEN low AND high
+    UNION ALL
+    SELECT g.role_id, coalesce(g.environment_id, g.service_id)::text, to_jsonb(g.rights) FROM accounts_grant g
+     WHERE g.organisation_id = organisation AND g.role_id BETWEEN low AND high;
+  WHEN 'member' THEN RETURN QUERY  -- with the assignment's ID, so that revoking it ends the approval for good
+    SELECT h.role_id, h.person_id::text, to_jsonb(h.id) FROM accounts_roleholding h
+     WHERE h.organisation_id = organisation AND h.role_id BETWEEN low AND high;
+  WHEN 'substitute' THEN RETURN QUERY
+    SELECT s.role_id, s.person_id::text, 'true'::jsonb FROM accounts_substitute s
+     WHERE s.organisation_id = organisation AND s.role_id BETWEEN low AND high;
+  WHEN 'sso_group' THEN RETURN QUERY
+    SELECT DISTINCT m.role_id, m."group"::text, 'true'::jsonb FROM accounts_groupmapping m
+     WHERE m.organisation_id = organisation AND m.role_id BETWEEN low AND high;
+  WHEN 'break_glass' THEN RETURN QUERY
+    SELECT o.id, '', 'true'::jsonb FROM accounts_organisation o WHERE o.id = organisation AND o.break_glass_allowed;
+  WHEN 'environment' THEN RETURN QUERY
+    SELECT e.id, '', to_jsonb(e.kind) FROM deployments_environment e
+     WHERE e.organisation_id = organisation AND e.id BETWEEN low AND high AND e.archived_at IS NULL;
+  WHEN 'connection' THEN RETURN QUERY  -- the subject is the environment, and the part is the connection's role in it
+    SELECT link.environment_id, link.role::text, jsonb_build_object('id', c.id, 'provider', c.provider,
+        'base_url', c.base_url, 'settings', c.settings, 'runner', c.runner_id,
+        'enrolled_at', (SELECT floor(extract(epoch FROM r.enrolled_at) * 1000) FROM providers_runner r
+                         WHERE r.id = c.runner_id))
+      FROM deployments_environmentconnection link
+      JOIN providers_connection c ON c.id = link.connection_id
+      JOIN deployments_environment e ON e.id = link.environment_id AND e.archived_at IS NULL
+     WHERE link.organisation_id = organisation AND link.environment_id BETWEEN low AND high
+       AND can_change_systems(link.role, c.provider);
+  WHEN 'playbook' THEN RETURN QUERY
+    SELECT p.id, p.slug::text, to_jsonb(r.content_hash) FROM playbooks_playbook p
+      JOIN playbooks_revision r ON r.id = p.published_id
+     WHERE p.organisation_id = organisation AND p.id BETWEEN low AND high;
+  END CASE;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.redact_audit_events(organisation uuid, who uuid, pseudonym text, seek text, everywhere jsonb, theirs jsonb, after bigint, upto bigint)
@@ -1625,6 +1958,29 @@ BEGIN
   RETURN NULL;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.require_baseline_waiver(run rollbacks_rollback, plan jsonb, situation jsonb)
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  approved_kind text := get_baseline_entry(run.organisation_id, 'environment', run.environment_id, '') #>> '{}';
+  is_covered boolean := (SELECT bool_and(t.is_current AND t.is_approved) FROM list_plan_targets(run, plan) t);
+  production jsonb := jsonb_build_object('places', jsonb_build_array(jsonb_build_object(
+    'environment', run.environment_id, 'service', run.service_id, 'kind', 'production')));
+BEGIN
+  IF is_covered IS NULL THEN RETURN; END IF;  -- the plan changes nothing
+  IF NOT is_covered OR approved_kind IS NULL THEN
+    RAISE EXCEPTION 'The baseline does not have a connection that the plan changes.' USING ERRCODE = 'RG022';
+  END IF;
+  IF (plan ? 'production' OR lower(btrim(approved_kind)) NOT IN ('staging', 'preview', 'development')) AND NOT (
+       EXISTS (SELECT FROM list_baseline_rules(run.organisation_id, situation || production) r WHERE r.is_waiver)
+       AND EXISTS (SELECT FROM playbooks_revision r WHERE r.id = run.revision_id AND to_jsonb(r.content_hash)
+                     = get_baseline_entry(run.organisation_id, 'playbook', r.playbook_id, plan #>> '{playbook,slug}')))
+  THEN
+    RAISE EXCEPTION 'No waiver in the baseline covers this production change.' USING ERRCODE = 'RG022';
+  END IF;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.require_covered_drill(run rollbacks_rollback, agreement detection_standingagreement, plan jsonb)
  RETURNS void
  LANGUAGE plpgsql
@@ -1740,6 +2096,22 @@ BEGIN
     RAISE EXCEPTION 'Step % of this plan is missing required approvals.', step.position USING ERRCODE = 'RG009';
   END IF;
 END $function$;
+
+CREATE OR REPLACE FUNCTION public.requires_approvers(q approvals_question, requirement jsonb)
+ RETURNS boolean
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- Whether the request has a slot for each `all_of` role, and enough slots that only `any_of` roles can fill.
+  SELECT NOT EXISTS (
+    SELECT FROM (SELECT jsonb_build_array(role) AS roles, 1 AS needed
+                   FROM jsonb_array_elements(requirement -> 'all_of') role
+                 UNION ALL
+                 SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
+                  WHERE requirement -> 'any_of' <> '[]') wanted
+     WHERE wanted.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
+                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ wanted.roles))
+$function$;
 
 CREATE OR REPLACE FUNCTION public.reserve_environment_names()
  RETURNS trigger
@@ -1859,10 +2231,22 @@ AS $function$
   SELECT * FROM redaction_rules(p, pseudonym, address) -- deprecated name, called by version 0.5.0
 $function$;
 
+-- Triggers on accounts_person, in firing order
+CREATE TRIGGER suspected_duplicates_are_kept BEFORE UPDATE OF name, email, user_id, former_duplicates ON accounts_person FOR EACH ROW EXECUTE FUNCTION keep_suspected_duplicates();
+
+-- Triggers on approvals_baseline, in firing order
+CREATE TRIGGER baseline_is_applied AFTER INSERT ON approvals_baseline FOR EACH ROW EXECUTE FUNCTION apply_baseline();
+CREATE TRIGGER baseline_is_authorised BEFORE INSERT ON approvals_baseline FOR EACH ROW EXECUTE FUNCTION check_baseline();
+CREATE TRIGGER baseline_is_immutable BEFORE DELETE OR UPDATE ON approvals_baseline FOR EACH ROW EXECUTE FUNCTION reject_change();
+
+-- Triggers on approvals_baselineentry, in firing order
+CREATE TRIGGER entries_follow_the_baseline BEFORE INSERT OR DELETE OR UPDATE ON approvals_baselineentry FOR EACH ROW WHEN (pg_trigger_depth() = 0) EXECUTE FUNCTION reject_change();
+
 -- Triggers on approvals_breakglass, in firing order
 CREATE TRIGGER break_glass_excludes_enabling_user BEFORE INSERT ON approvals_breakglass FOR EACH ROW EXECUTE FUNCTION check_break_glass_user();
 CREATE CONSTRAINT TRIGGER break_glass_is_recorded AFTER INSERT OR UPDATE ON approvals_breakglass DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_audit_event();
 CREATE TRIGGER break_glass_is_time_limited BEFORE INSERT OR DELETE OR UPDATE ON approvals_breakglass FOR EACH ROW WHEN (NOT is_erasure_running()) EXECUTE FUNCTION check_break_glass_session();
+CREATE TRIGGER break_glass_was_approved BEFORE INSERT ON approvals_breakglass FOR EACH ROW EXECUTE FUNCTION check_break_glass_baseline();
 
 -- Triggers on approvals_controlchange, in firing order
 CREATE TRIGGER control_change_is_immutable BEFORE UPDATE ON approvals_controlchange FOR EACH ROW EXECUTE FUNCTION reject_change();
@@ -2007,6 +2391,7 @@ CREATE CONSTRAINT TRIGGER rollback_is_recorded AFTER INSERT OR UPDATE ON rollbac
 CREATE TRIGGER rollback_transition_is_valid BEFORE INSERT OR UPDATE ON rollbacks_rollback FOR EACH ROW EXECUTE FUNCTION check_rollback_transition();
 CREATE TRIGGER start_in_production_requires_approval BEFORE INSERT OR UPDATE OF state ON rollbacks_rollback FOR EACH ROW WHEN (new.state::text = 'queued'::text) EXECUTE FUNCTION check_production_approval();
 CREATE TRIGGER start_requires_independent_approver BEFORE INSERT OR UPDATE OF state ON rollbacks_rollback FOR EACH ROW WHEN (new.state::text = 'queued'::text) EXECUTE FUNCTION check_rollback_approver_independence();
+CREATE TRIGGER start_satisfies_baseline BEFORE INSERT OR UPDATE OF state ON rollbacks_rollback FOR EACH ROW WHEN (new.state::text = 'queued'::text) EXECUTE FUNCTION check_start_against_baseline();
 CREATE TRIGGER superseded_state_is_final BEFORE UPDATE OF state ON rollbacks_rollback FOR EACH ROW WHEN (old.state::text = 'superseded'::text AND new.state::text <> 'superseded'::text) EXECUTE FUNCTION reject_superseded_transition();
 CREATE TRIGGER track_wait BEFORE UPDATE OF state, pause_requested ON rollbacks_rollback FOR EACH ROW WHEN ((old.pause_requested OR old.state::text = 'needs_operator'::text) <> (new.pause_requested OR new.state::text = 'needs_operator'::text)) EXECUTE FUNCTION track_wait();
 
