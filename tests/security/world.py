@@ -428,6 +428,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         device=device,
         reason="test",
         text="Look",
+        scope_ids=[],
         link_url=incident.get_absolute_url(),
         state="delivered",
     )
