@@ -7,6 +7,7 @@ Everyone with the same permission is notified. Actions declare that they weaken 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import NamedTuple
 from uuid import UUID
@@ -30,7 +31,7 @@ from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals import events
 from apps.approvals.baseline.advancing import record_approved_changes
-from apps.approvals.baseline.binding import Binding
+from apps.approvals.baseline.binding import ACCESS_KINDS, Binding
 from apps.approvals.baseline.descriptions import group_changes
 from apps.approvals.baseline.entries import load_entries
 from apps.approvals.baseline.unreviewed import get_affected_permissions
@@ -41,6 +42,7 @@ from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.approvers import get_approvers
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
+from apps.approvals.rules.scopes import list_environments
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
@@ -86,6 +88,8 @@ def request_second_approval(
         enforce_removal_cooldown(by)  # raises if they became the only approver through a recent removal
         return None
 
+    if approvers.grant:
+        binding = _limit_to_grant(binding, approvers.grant, change)
     independent_people = _filter_independent(approvers.people, by, change)
     content_hash = lifecycle.hash_content(_build_content(change, binding))
     identical_requests = _get_open_requests(change.subject).filter(content_hash=content_hash, requester=by)
@@ -93,6 +97,30 @@ def request_second_approval(
     if approval_request is None:
         approval_request = _create_request(change, binding, approvers, by)
     return _to_pending_change(approval_request, independent_people)
+
+
+def _limit_to_grant(binding: Binding, grant: Grant, change: SensitiveChange) -> Binding:
+    """Leave out the earlier changes that an approver for one service or environment may not see. They stay unreviewed.
+
+    Raises ApplicationError if that leaves nothing to review.
+    """
+    visible_ids = {
+        environment.pk
+        for environment in list_environments(grant.organisation_id)
+        if environment.pk == grant.environment_id or environment.service_id == grant.service_id
+    }
+    changes = [
+        entry
+        for entry in binding.changes
+        if entry.kind in ACCESS_KINDS or entry.kind == EntryKind.PLAYBOOK or entry.subject_id in visible_ids
+    ]
+    if change.action == REVIEW_ACTION and not changes:
+        raise ApplicationError(
+            "No other user can approve for the whole organisation. Assign such a role, or ask the portal operator to "
+            "approve these changes with “rollback-portal baseline”.",
+            code="nobody_else",
+        )
+    return replace(binding, changes=changes)
 
 
 def _build_content(change: SensitiveChange, binding: Binding) -> dict[str, object]:

@@ -369,6 +369,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
     transition(incident, IncidentState.INVESTIGATING)
     incident.resolved_at = incident.closed_at = None
     incident.save(update_fields=["state", "resolved_at", "closed_at"])
+    incident.retained_assessments.in_force().update(expires_at=None)  # or resolving would have confirmed its changes
     # An open incident needs at least one environment that has not recovered.
     if all(affected.recovered_at for affected in scope.list_affected(incident)):
         incident.affected_environments.update(recovered_at=None)

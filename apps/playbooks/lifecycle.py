@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any, NamedTuple
 
 from django.db import IntegrityError, transaction
@@ -12,6 +13,7 @@ from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Person
 from apps.approvals.baseline.advancing import record_approved_changes
+from apps.approvals.baseline.entries import load_changes
 from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -130,7 +132,9 @@ def on_publication_granted(approval_request: ApprovalRequest, by: Person | Syste
     definition = library.get_definition(revision)
     _require_not_superseded(revision, playbook)
     _require_no_lint_errors(revision)
-    with record_approved_changes(approval_request):
+    # Reviewers see the difference from the published revision, so they do not approve an unreviewed one beneath it.
+    is_base_unreviewed = bool(load_changes(playbook.organisation_id, [Selector(EntryKind.PLAYBOOK, playbook.pk)]))
+    with nullcontext() if is_base_unreviewed else record_approved_changes(approval_request):
         _publish(playbook, revision, definition, by=approval_request.requester)
     notify_approvers(approval_request, by)
 

@@ -140,6 +140,19 @@ def test_approved_waiver_needs_no_review_of_what_it_covers(admin, approver):
     assert list_unconfirmed_waivers(admin.organisation_id) == []
 
 
+def test_approver_for_one_service_is_not_shown_another(admin):
+    own_service, role = ServiceFactory(organisation=admin.organisation), Role.objects.get(slug="auditor")
+    changes.set_grant(role, own_service, permission_codes=["approve"], by=SYSTEM)
+    PersonFactory(organisation=admin.organisation, roles=[role.slug])
+    hidden = add_staging(admin)
+    with raises_code("nobody_else"):
+        request_review(admin)
+
+    create_rule(admin.organisation, by=admin, rule_input=WAIVER)
+
+    assert hidden.service.name not in str(get_facts(ApprovalRequest.objects.get()))
+
+
 def test_approved_move_of_a_connection_needs_no_review(admin, approver, provider_simulators):
     hosting = add_staging(admin).connections.get().connection
     approve_configuration()

@@ -6,7 +6,8 @@ import pytest
 from django.db import DatabaseError
 
 from apps.approvals.ballot import Ballot
-from apps.approvals.models import Rule
+from apps.approvals.models import ApprovalRequest, Rule
+from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules import variants
 from apps.approvals.rules.slots import expand_slots
@@ -70,6 +71,12 @@ def publish(scenario, admin, text=EDITED_PLAYBOOK):
     )
 
 
+def change_kind(scenario, admin):
+    Environment.objects.update(kind="staging")
+    approve_configuration()
+    scenario.incident.environment = services.change_environment(scenario.environment, by=admin, kind="production")
+
+
 def add_sandbox(scenario, cache, *, by, kind="staging"):
     service = ServiceFactory(organisation=scenario.organisation, slug="sandbox")
     environment = services.create_environment(service, by=by, name=kind, kind=kind, connections={"cache": cache})
@@ -78,7 +85,7 @@ def add_sandbox(scenario, cache, *, by, kind="staging"):
     return IncidentFactory(environment=Environment.objects.get(pk=environment.pk))
 
 
-@pytest.mark.parametrize("edit", [replace_connection, publish])
+@pytest.mark.parametrize("edit", [replace_connection, publish, change_kind])
 def test_unreviewed_edit_falls_back_to_one_ordinary_approval(scenario, admin, edit):
     add_rule(scenario)
     edit(scenario, admin)
@@ -140,6 +147,18 @@ def test_unreviewed_stricter_rule_replaces_the_default_approvers(scenario, admin
     decision = prepare(scenario).draft.policy_decision
 
     assert (expand_slots(decision.required_approvers), decision.awaits_review) == ([["founder"]], False)
+
+
+@pytest.mark.parametrize("is_base_reviewed", [True, False])
+def test_playbook_review_approves_no_unreviewed_revision_beneath_it(scenario, admin, is_base_reviewed):
+    add_rule(scenario)
+    publish(scenario, SYSTEM if is_base_reviewed else admin)
+    publish(scenario, admin, f"{EDITED_PLAYBOOK}reviewers: [founder]\n")
+    review = ApprovalRequest.objects.get(kind="playbook.publish")
+
+    cast_vote(review, Ballot("approve", review.content_hash), by=scenario.ava)
+
+    assert prepare(scenario).draft.policy_decision.needs_no_approval is is_base_reviewed
 
 
 def test_waived_plan_is_stale_after_an_edit(scenario, admin):

@@ -57,7 +57,7 @@ class Configuration:
         return next(iter(self._filter(EntryKind.ENVIRONMENT, scope.environment)), None)
 
     def is_target_approved(self, scope: EnvironmentScope, target: ChangeTarget) -> bool:
-        """Return whether the environment has this connection in the baseline, with its present destination."""
+        """Return whether the baseline has the environment's kind, and this connection with its present destination."""
         environment = self.get_environment(scope)
         connections = [
             entry
@@ -66,8 +66,8 @@ class Configuration:
         ]
         if target.connection_id and [entry.live["id"] for entry in connections] != [target.connection_id]:
             return False
-        is_listed = environment is not None and environment.approved is not None
-        return all(is_listed and not entry.is_changed for entry in connections)
+        is_kind_approved = environment is not None and not environment.is_changed
+        return all(is_kind_approved and not entry.is_changed for entry in connections)
 
     def is_revision_approved(self, situation: Situation) -> bool:
         """Return whether the baseline has the playbook revision that would start, by default the published one."""

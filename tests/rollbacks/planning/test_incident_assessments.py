@@ -121,6 +121,13 @@ def test_resolution_binds_only_its_author_for_a_limited_time(team):
     assert get_named_roles(team, incident) == set()
 
 
+def test_resolving_and_reopening_confirms_nothing(team):
+    incidents.set_privacy_risk(team.incident, by=team.rae, at_risk=False)
+    incidents.resolve(team.incident, by=team.rae)
+    incidents.reopen(team.incident, by=team.rae, reason="Still failing")
+    assert SPECIALIST in get_named_roles(team, team.incident, team.peer)
+
+
 def test_raising_the_severity_applies_immediately(team):
     incidents.change_severity(team.incident, by=team.rae, severity="P0")
     assert get_named_roles(team, team.incident) == {SPECIALIST}
