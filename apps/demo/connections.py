@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation
 from apps.demo import practice_environment
 from apps.demo.simulator_info import SimulatorInfo
@@ -11,6 +12,7 @@ from apps.deployments.models import Environment
 from apps.providers import registry
 from apps.providers.connections import credential_release, credentials, destinations
 from apps.providers.connections import lifecycle as connections
+from apps.providers.connections.changes import select_uses
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
 
@@ -77,6 +79,7 @@ def _change_base_url(connection: Connection, new_url: str) -> None:
     connection.save(update_fields=["base_url", "settings"])
     stored_credentials = credentials.read_credentials_or_empty(connection)
     credential_release.bind(connection, destinations.get_current(connection, stored_credentials))
+    record_change(connection.organisation_id, SYSTEM, *select_uses(connection))
 
 
 def _get_or_create_connection(organisation: Organisation, slug: str, simulator_info: SimulatorInfo) -> Connection:
