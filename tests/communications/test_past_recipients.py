@@ -352,7 +352,7 @@ def test_stopped_run_reaches_each_chat_and_address_once(add_rule, incident, chat
     overlapping = add_rule("E", "internal", recipients=[SUPPORT, ADA])
     message = SimpleNamespace(subject="Stopped", text="The run stopped.")
     channels = RecipientChannels([], incident, ian.organisation_id)
-    assert stopped_runs._queue_for_routes(incident, message, "stopped:1", [chat], channels) == ["B", "D", "E"]
+    assert stopped_runs._queue_for_routes(incident, message, (), "stopped:1", [chat], channels) == ["B", "D", "E"]
     assert overlapping.notifications.get().recipients == [ADA]
 
 
