@@ -36,15 +36,9 @@ from apps.approvals.api.unreviewed_changes import router as unreviewed_changes
 from apps.checklists.api import router as checklists
 from apps.checks.api import router as check_runs
 from apps.communications.api.chat import router as chats
-from apps.communications.api.links import router as links
-from apps.communications.api.maintenance import router as maintenance
 from apps.communications.api.message_previews import router as message_previews
-from apps.communications.api.pages import router as pages
-from apps.communications.api.public_page import router as status_page
 from apps.communications.api.reminders import router as reminders
 from apps.communications.api.routes import router as routes
-from apps.communications.api.subscribers import router as subscribers
-from apps.communications.api.updates import router as communications
 from apps.core.api.deprecated_names import FieldNameTranslator, get_deprecated_names
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.detection.alert_api import router as alerts
@@ -58,6 +52,7 @@ from apps.incidents.api.notes import router as notes
 from apps.incidents.api.terms import router as terms
 from apps.metrics.api import router as metrics
 from apps.metrics.segregation_of_duties.api import router as segregation_of_duties
+from apps.paging.api import router as pages
 from apps.playbooks.api.documents import router as documents
 from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
@@ -76,6 +71,11 @@ from apps.rollbacks.api.groups import router as rollback_groups
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.schema import router as schema
 from apps.rollbacks.api.steps import router as steps
+from apps.status_pages.api.links import router as links
+from apps.status_pages.api.maintenance import router as maintenance
+from apps.status_pages.api.public_page import router as status_page
+from apps.status_pages.api.subscribers import router as subscribers
+from apps.status_pages.api.updates import router as communications
 from apps.webhooks.api import router as webhook_endpoints
 from apps.webhooks.openapi import add_webhooks
 from rollback_portal.deprecated_urls import add_deprecated_operations

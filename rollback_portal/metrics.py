@@ -28,10 +28,10 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.checks.probe import IS_CONTINUOUS, get_due_probes
 from apps.checks.probe_interval import measure_intervals
-from apps.communications.models import Notification
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
 from apps.deployments.models import Environment
+from apps.notifications.models import Notification
 from apps.providers.models import RunnerState
 from apps.providers.runners.outages import get_runners_in_use
 from apps.readiness.current import get_readiness_by_environment

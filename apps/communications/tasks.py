@@ -2,24 +2,11 @@
 
 from celery import shared_task
 
-from apps.communications import removed_references
-from apps.communications.chat import incident_channels, live_messages, submissions
-from apps.communications.notifications import (
-    blocked_deployments,
-    delivery,
-    direct_messages,
-    external_pagers,
-    follow_up_alerts,
-    group_notifications,
-    incident_notices,
-    run_notifications,
-    runner_outages,
-    scope_announcements,
-    stopped_runs,
-)
-from apps.communications.paging import alert_paging, lifecycle, moves, pager_polling
-from apps.communications.status_page import check_summaries
-from apps.communications.subscribers import maintenance_notifications, subscriptions
+from apps.communications import direct_messages, runner_outages
+from apps.communications.incidents import incident_notices, scope_announcements
+from apps.communications.releases import blocked_deployments
+from apps.communications.runs import follow_up_alerts, group_notifications, run_notifications, stopped_runs
+from apps.notifications import delivery
 
 
 @shared_task

@@ -1,51 +1,11 @@
-"""URL patterns for status pages, updates, subscriptions and notifications."""
+"""URL patterns for notification rules, settings and logs."""
 
 from django.urls import path
 
-from apps.communications.views import (
-    chat,
-    composer,
-    maintenance,
-    pages,
-    personal_messages,
-    public_page,
-    reminders,
-    routes,
-    shared_links,
-    stakeholder_home,
-    subscribers,
-    subscriptions,
-    updates,
-)
+from apps.communications.views import personal_messages, reminders, routes
 
 app_name = "communications"
 urlpatterns = [
-    path("stakeholders/stream/", stakeholder_home.home_stream, name="home_stream"),
-    path("stakeholders/now/", stakeholder_home.home_poll, name="home_poll"),
-    path("stakeholders/history/", stakeholder_home.incident_history, name="history"),
-    path("stakeholders/subscribe/", stakeholder_home.subscription_options, name="subscription_options"),
-    path("status/<uuid:pk>/", updates.incident_status, name="status"),
-    path("status/<uuid:pk>/stream/", updates.status_stream, name="status_stream"),
-    path("status/<uuid:pk>/now/", updates.status_fragment, name="status_poll"),
-    path("status/<uuid:pk>/subscribe/", updates.follow_incident, name="follow"),
-    path("status/<slug:slug>/", public_page.public_page, name="public"),
-    path("status/<slug:slug>/feed.atom", public_page.public_feed, name="feed"),
-    path("status/<slug:slug>/feed.rss", public_page.public_rss, name="rss"),
-    path("status/<slug:slug>/maintenance.ics", public_page.public_calendar, name="calendar"),
-    path("status/<slug:slug>/banner.json", public_page.public_banner, name="banner"),
-    path("status/<slug:slug>/logo", public_page.public_logo, name="logo"),
-    path("status/<slug:slug>/subscribe/", subscriptions.subscribe, name="subscribe"),
-    path("subscriptions/<str:word>", subscriptions.subscription_detail, name="subscription"),
-    path("subscriptions/<str:word>/confirmation", subscriptions.confirm_subscription, name="confirm_subscription"),
-    path("subscribers/", subscribers.subscriber_list, name="subscribers"),
-    path("subscribers/<uuid:pk>/erasure/", subscribers.erase_subscriber, name="erase_subscriber"),
-    path("status-page/", public_page.edit_page, name="edit_status_page"),
-    path("maintenance/", maintenance.maintenance_list, name="maintenance"),
-    path("maintenance/<uuid:pk>/", maintenance.edit_maintenance, name="edit_maintenance"),
-    path("maintenance/<uuid:pk>/cancellation/", maintenance.cancel_maintenance, name="cancel_maintenance"),
-    path("s/<str:word>", shared_links.shared_status, name="link"),
-    path("s/<str:word>/stream", shared_links.shared_status_stream, name="link_stream"),
-    path("s/<str:word>/now", shared_links.shared_status_fragment, name="link_poll"),
     path("profile/notifications/", personal_messages.notification_settings, name="notification_settings"),
     path(
         "profile/notifications/choices/",
@@ -57,13 +17,7 @@ urlpatterns = [
     path("profile/devices/<uuid:pk>/end/", personal_messages.remove_device, name="remove_device"),
     path("messages/<uuid:pk>/", personal_messages.open_notice, name="message"),
     path("messages/receipts/<str:word>", personal_messages.record_receipt, name="create_receipt"),
-    path("pages/<uuid:pk>/acknowledgement/", pages.acknowledge_page, name="acknowledge_page"),
-    path("ack/<str:word>", pages.page_link, name="page_link"),
-    path("ack/<str:word>/keypress", pages.page_keypress, name="page_keypress"),
     path("approvals/<uuid:pk>/messages/", personal_messages.notification_log, name="approval_notifications"),
-    path("chat-accounts/new/<str:word>/", chat.link_chat_account, name="link_chat"),
-    path("chat-accounts/<uuid:pk>/end/", chat.unlink_chat_account, name="unlink_chat"),
-    path("s/<str:word>/subscribe", subscriptions.subscribe_by_link, name="subscribe_by_link"),
     path("notification-rules/", routes.route_list, name="routes"),
     path("notification-rules/groups/<uuid:pk>/", routes.save_chat_groups, name="save_chat_groups"),
     path("notification-rules/mention-policy/", routes.save_mention_policy, name="save_mention_policy"),
@@ -71,17 +25,5 @@ urlpatterns = [
     path("incidents/<uuid:pk>/messages/", routes.delivery_log, name="delivery_log"),
     path("incidents/<uuid:pk>/linked-incidents/", routes.link_external_incident, name="link_external_incident"),
     path("incidents/<uuid:pk>/updates/<uuid:update_id>/deliveries/<uuid:route>/", routes.send_to_route, name="send"),
-    path("incidents/<uuid:pk>/links/", shared_links.link_list, name="links"),
-    path("incidents/<uuid:pk>/links/<uuid:link_id>/revocation/", shared_links.revoke_link, name="revoke_link"),
-    path("incidents/<uuid:pk>/composer/", composer.compose, name="compose"),
-    path("incidents/<uuid:pk>/updates/", updates.create_update, name="create_update"),
-    path("incidents/<uuid:pk>/updates/<uuid:update_id>/", updates.edit_update, name="edit_update"),
-    path("incidents/<uuid:pk>/status-page-exclusion/", updates.mark_not_public, name="mark_not_public"),
-    path("incidents/<uuid:pk>/updates/pending/", updates.pending_updates, name="pending_updates"),
-    path(
-        "incidents/<uuid:pk>/updates/pending/<uuid:update_id>/withdrawal/",
-        updates.withdraw_update,
-        name="withdraw_update",
-    ),
     path("approvals/<uuid:pk>/reminders/", reminders.send_reminder, name="remind_approvers"),
 ]

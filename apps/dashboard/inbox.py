@@ -19,17 +19,17 @@ from apps.accounts.permissions import get_permissions
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.communications.page_models import Page
-from apps.communications.updates.approval import KIND as UPDATE_REQUEST_KIND
 from apps.dashboard.due_items import list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
 from apps.incidents.permissions import can_see_internal
+from apps.paging.models import Page
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
 from apps.rollbacks.engine.run_end import makes_target_live
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.updates.approval import KIND as UPDATE_REQUEST_KIND
 
 MAX_UNFOLDED_ITEMS = 3
 MAX_DEADLINES = 8

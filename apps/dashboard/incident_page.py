@@ -12,10 +12,6 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.visibility import filter_by_visibility
 from apps.checklists.models import Checklist
-from apps.communications.models import Update
-from apps.communications.permissions import may_post_update, may_write_update
-from apps.communications.updates.approval import get_pending
-from apps.communications.updates.posting import get_updates
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
@@ -27,6 +23,10 @@ from apps.incidents.models import Incident
 from apps.incidents.page.related import get_related_info
 from apps.incidents.page.timeline import Entry
 from apps.incidents.permissions import may_lead
+from apps.status_pages.models import Update
+from apps.status_pages.permissions import may_post_update, may_write_update
+from apps.status_pages.updates.approval import get_pending
+from apps.status_pages.updates.posting import get_updates
 
 LAZY_TABS = ("updates", "alerts", "follow-ups")
 MAX_TAB_ROWS = 50

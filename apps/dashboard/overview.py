@@ -16,8 +16,6 @@ from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField,
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.communications.models import Update
-from apps.communications.page_models import Page
 from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
@@ -26,9 +24,11 @@ from apps.deployments.verification import HAS_FAILED_VERIFICATION
 from apps.health.readings import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
+from apps.paging.models import Page
 from apps.readiness.results import ReadinessState
 from apps.releases.verdicts import build_has_verdict_filter
 from apps.rollbacks.models import Rollback
+from apps.status_pages.models import Update
 from apps.timeline.models import Visibility as Audience
 
 MAX_LISTED_INCIDENTS = 10

@@ -8,11 +8,11 @@ from django.db.models import Exists, JSONField, OuterRef, Q
 from django.db.models.functions import JSONObject
 
 from apps.approvals.models import PendingAcknowledgement
-from apps.communications.models import Page
 from apps.core.database_functions import database_function
 from apps.deployments.models import Dependency, Environment
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident, Note, RetainedAssessment
+from apps.paging.models import Page
 from apps.releases.still_running import annotate_rollback_origin
 from apps.rollbacks.models import Rollback
 

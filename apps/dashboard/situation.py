@@ -10,7 +10,6 @@ from django.db.models import Count, Max, Q
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.communications.updates.posting import get_updates
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.schedule_models import ReleaseWindow
@@ -29,6 +28,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.updates.posting import get_updates
 from apps.timeline.models import Visibility
 
 

@@ -15,7 +15,6 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
-from apps.communications.views.stakeholder_home import render_stakeholder_home
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
 from apps.core.list_pages import search_list
@@ -32,6 +31,7 @@ from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.views.forms import DeclareForm
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
 from apps.rollbacks.advice.triage_form import get_declaration_context
+from apps.status_pages.views.stakeholder_home import render_stakeholder_home
 from apps.timeline.live import stream
 
 

@@ -24,7 +24,6 @@ from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
 from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
-from apps.communications.status_page import public_page
 from apps.demo import connections, practice_environment, team_profiles
 from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
 from apps.demo.faults import get_simulators
@@ -51,6 +50,7 @@ from apps.playbooks.shipped import publish_applicable
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.releases.tracking.registration import register_deployment
+from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
 
 MAIN_TEAM = TEAMS[0]

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 
 from apps.accounts.models import Organisation
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.models import Component, DailyCheckSummary
-from apps.communications.status_page.components import HISTORY_DAYS
+from apps.status_pages.models import Component, DailyCheckSummary
+from apps.status_pages.status_page.components import HISTORY_DAYS
 
 REQUESTS_PER_DAY = 8640  # one every ten seconds
 

@@ -11,14 +11,14 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.outbox.scoped_channels import find_connection
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
 from apps.drills.states import DrillState
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.incidents.next_step import DueItem
+from apps.notifications.outbox import enqueue
+from apps.notifications.scoped_channels import find_connection
 
 REMINDER_LEAD_TIME = timedelta(days=7)
 MAX_OVERDUE_AGE = timedelta(days=30)  # drills overdue for longer are only flagged on the page

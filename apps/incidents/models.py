@@ -266,7 +266,7 @@ class Incident(OrganisationRow):
 
     @property
     def status_url(self) -> str:
-        return reverse("communications:status", args=[self.pk])
+        return reverse("status_pages:status", args=[self.pk])
 
     def get_absolute_url(self) -> str:
         return reverse("incidents:incident", args=[self.pk])

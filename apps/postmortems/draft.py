@@ -7,7 +7,6 @@ from datetime import tzinfo
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.updates.fact_check import list_data_losses
 from apps.deployments.models import Deployment
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
@@ -20,6 +19,7 @@ from apps.releases.gate.redeployment import list_root_causes
 from apps.rollbacks.commits.code_changes import get_code_changes
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.updates.fact_check import list_data_losses
 from rollback_portal.sdk.durations import format_duration
 
 

@@ -10,8 +10,6 @@ from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists.models import ItemCompletion
-from apps.communications.api.updates import as_json as update_as_json
-from apps.communications.models import Update
 from apps.core.clock import format_timestamp
 from apps.incidents.api.schemas import IncidentSummaryResponse
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
@@ -23,6 +21,8 @@ from apps.metrics.selection import TimeRange
 from apps.postmortems.document import export_download
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
+from apps.status_pages.api.updates import as_json as update_as_json
+from apps.status_pages.models import Update
 from apps.timeline.audit import export
 from apps.timeline.schemas import AuditEventResponse
 

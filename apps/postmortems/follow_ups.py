@@ -14,12 +14,12 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
-from apps.communications.models import Notification
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.outbox.scoped_channels import find_connection
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
+from apps.notifications.models import Notification
+from apps.notifications.outbox import enqueue
+from apps.notifications.scoped_channels import find_connection
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection

@@ -11,12 +11,12 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.events import UPDATE_POSTED
 from apps.incidents import events as incident_events
 from apps.incidents.models import Client, Incident
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
+from apps.status_pages.events import UPDATE_POSTED
 from apps.timeline.models import Visibility
 from apps.timeline.schemas import EventResponse
 

@@ -8,7 +8,6 @@ from uuid import UUID
 from django.db.models import Exists, OuterRef, Q, Subquery, TextField
 from django.db.models.functions import Cast
 
-from apps.communications.events import UPDATE_CORRECTED
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
@@ -19,6 +18,7 @@ from apps.postmortems import events
 from apps.postmortems.history import label_if_inherited
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.rollbacks.models import Rollback
+from apps.status_pages.events import UPDATE_CORRECTED
 from apps.timeline.models import Event, EventQuerySet, Visibility
 
 # The events that change something that a post-mortem states or measures.

@@ -16,9 +16,9 @@ from apps.accounts import attempt_counter
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
-from apps.communications.models import Notification
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each
+from apps.notifications.models import Notification
 from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
 from apps.providers import registry
 from apps.providers.connections import credentials

@@ -13,7 +13,7 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 
 from apps.accounts import events as account_events
 from apps.approvals import events as approval_events
-from apps.communications import events as communication_events
+from apps.chat import events as chat_events
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments import events as deployment_events
@@ -23,6 +23,7 @@ from apps.drills import events as drill_events
 from apps.drills.models import Drill
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
+from apps.notifications import events as notification_events
 from apps.playbooks import events as playbook_events
 from apps.providers import events as provider_events
 from apps.providers.models import Connection, Runner
@@ -30,6 +31,7 @@ from apps.readiness import rechecks
 from apps.readiness.models import AuditLogCursor, EnvironmentReadiness
 from apps.rollbacks import events as rollback_events
 from apps.rollbacks.models import Rollback
+from apps.status_pages import events as status_page_events
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.models import ChainHead, Event
 
@@ -125,12 +127,12 @@ APPROVER_EVENTS = (
     account_events.ROTATION_SET,
     account_events.OVERRIDE_CREATED,
     account_events.OVERRIDE_ENDED,
-    communication_events.CHAT_LINKED,
-    communication_events.CHAT_UNLINKED,
-    communication_events.DEVICE_ADDED,
-    communication_events.DEVICE_REMOVED,
-    communication_events.ROUTE_CREATED,
-    communication_events.ROUTE_RETIRED,
+    chat_events.CHAT_LINKED,
+    chat_events.CHAT_UNLINKED,
+    notification_events.DEVICE_ADDED,
+    notification_events.DEVICE_REMOVED,
+    status_page_events.ROUTE_CREATED,
+    status_page_events.ROUTE_RETIRED,
 )
 RELEVANT_KINDS = frozenset(kind.name for kind in (*RELEASE_EVENTS, *CONFIGURATION_EVENTS, *APPROVER_EVENTS))
 MARK_KINDS = frozenset(kind.name for kind in MARK_EVENTS)

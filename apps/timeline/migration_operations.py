@@ -109,7 +109,7 @@ class UpdateModelState(Operation):
 
 
 class MoveModel(Operation):
-    """Move a model from another app into this one. It keeps its table. Use it inside `UpdateModelState`."""
+    """Move a model into this app, with the references to it. It keeps its table. Use it inside `UpdateModelState`."""
 
     def __init__(self, from_app_label: str, name: str) -> None:
         self.from_app_label = from_app_label
@@ -122,6 +122,15 @@ class MoveModel(Operation):
         model.app_label = app_label
         model.options.setdefault("db_table", f"{self.from_app_label}_{model_name}")
         state.add_model(model)
+        for model_state in state.models.values():
+            for field_name, field in model_state.fields.items():
+                if (
+                    field.remote_field
+                    and str(field.remote_field.model).lower() == f"{self.from_app_label}.{model_name}"
+                ):
+                    moved_reference = field.clone()
+                    moved_reference.remote_field.model = f"{app_label}.{model_name}"
+                    model_state.fields[field_name] = moved_reference
 
 
 class AddTenantConstraints(Operation):

@@ -13,12 +13,12 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.sessions import CredentialRevocation
-from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
-from apps.communications.notifications.runner_outages import list_administrators
+from apps.communications.runner_outages import list_administrators
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
 from apps.core.locks import advisory_lock
 from apps.deployments.validation import clean_name
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers import encryption
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Event

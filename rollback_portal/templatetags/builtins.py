@@ -11,9 +11,9 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.accounts import form_origin
-from apps.communications import status_labels
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
+from apps.status_pages import status_labels
 from rollback_portal.distribution import format_command
 from rollback_portal.templatetags import assets, charts, column_charts, formatting, marks, times
 

@@ -7,9 +7,9 @@ from django.templatetags.static import static
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.communications.status_labels import PARTS
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState, add_coverage
+from apps.status_pages.status_labels import PARTS
 from rollback_portal.templatetags.formatting import initials, visible
 
 

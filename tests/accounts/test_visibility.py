@@ -25,9 +25,6 @@ from apps.accounts.visibility import (
 )
 from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
-from apps.communications.models import Page
-from apps.communications.status_page import shared_links
-from apps.communications.updates.lifecycle import post_update
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
 from apps.deployments import lifecycle
@@ -36,8 +33,11 @@ from apps.detection.models import Alert, AlertRule, Watch
 from apps.drills.models import Drill
 from apps.incidents import notes, streams
 from apps.incidents.events import NOTE_ADDED
+from apps.paging.models import Page
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.routes import OPERATIONS, PAGES, PARAMETER, fetch_all_pages, fill_path, get_object_kind

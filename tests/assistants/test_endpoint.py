@@ -16,11 +16,11 @@ from apps.accounts.visibility import FULL_VISIBILITY
 from apps.assistants import references
 from apps.assistants.results import MAX_RESULT_LENGTH, build_result
 from apps.assistants.tools import TOOLS
-from apps.communications.status_page import public_page, stakeholder_home, uptime
 from apps.detection.detections import record_detection
 from apps.incidents import lifecycle, merging, notes
 from apps.incidents.models import Incident, Note
 from apps.rollbacks.declaration import select_incident
+from apps.status_pages.status_page import public_page, stakeholder_home, uptime
 from apps.timeline.models import Event
 from rollback_portal import errors, urls
 from tests.accounts.conftest import sign_in

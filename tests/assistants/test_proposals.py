@@ -7,13 +7,13 @@ from django.urls import reverse
 from apps.approvals.ballot import Ballot
 from apps.approvals.events import APPROVAL_REQUESTED
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.communications.chat.live_messages import _iter_approval_facts
-from apps.communications.models import Notification
+from apps.chat.live_messages import _iter_approval_facts
 from apps.core.exceptions import ApplicationError
 from apps.detection.one_click_rollback import find_pending_rollback
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.incidents.scope import add_environments
+from apps.notifications.models import Notification
 from apps.rollbacks import commands, declaration, proposals
 from apps.rollbacks.events import PROPOSED
 from apps.rollbacks.models import Rollback

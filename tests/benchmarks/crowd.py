@@ -16,9 +16,9 @@ from urllib.request import urlopen
 
 from django.db import connection
 
-from apps.communications.status_page import shared_links
-from apps.communications.status_page.live import NEWEST_FIRST
-from apps.communications.updates.lifecycle import post_update
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.status_page.live import NEWEST_FIRST
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.live.stream import RENDERERS
 from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress

@@ -17,7 +17,6 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.communications.models import Route, StatusPage, Subscription
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import AlertRule, Watch
 from apps.incidents import lifecycle as incidents
@@ -25,6 +24,7 @@ from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
+from apps.status_pages.models import Route, StatusPage, Subscription
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.benchmarks.page_reader import crawl_pages

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.chat import accounts
+from apps.chat import accounts
 from rollback_portal.sdk.capabilities.chat import ChatInteraction
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import MIA, Workspace, extract_path

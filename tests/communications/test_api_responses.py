@@ -8,8 +8,8 @@ import pytest
 from django.utils import timezone
 
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.communications.models import Component, StatusPage
-from apps.communications.outbox.outbox import enqueue
+from apps.notifications.outbox import enqueue
+from apps.status_pages.models import Component, StatusPage
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 

@@ -12,17 +12,18 @@ from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import remind
-from apps.communications.chat import live_messages
-from apps.communications.chat.role_mentions import set_groups
-from apps.communications.models import LiveMessage, Notification
-from apps.communications.notifications import dispatcher
-from apps.communications.notifications.approval_notifications import describe_reminder_channels
-from apps.communications.notifications.routes import create_route
-from apps.communications.outbox.outbox import set_mention_policy
-from apps.communications.updates.lifecycle import post_update
+from apps.chat import live_messages
+from apps.chat.models import LiveMessage
+from apps.chat.role_mentions import set_groups
+from apps.communications import dispatcher
+from apps.communications.approvals.approval_notifications import describe_reminder_channels
+from apps.communications.incidents.routes import create_route
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
+from apps.notifications.models import Notification
+from apps.notifications.outbox import set_mention_policy
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import deliver, list_button_actions, refresh_live_messages
 from tests.incidents.factories import IncidentFactory, create_production_environment

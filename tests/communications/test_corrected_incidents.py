@@ -7,16 +7,17 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.chat import live_messages
-from apps.communications.chat.pagerduty_incidents import link_external_incident
-from apps.communications.models import Notification, StatusPage, Update
-from apps.communications.notifications import dispatcher
-from apps.communications.notifications.routes import create_route
-from apps.communications.status_page import public_page, shared_links
-from apps.communications.updates.incident_status import build_status
-from apps.communications.updates.lifecycle import post_update
+from apps.chat import live_messages
+from apps.communications import dispatcher
+from apps.communications.incidents.routes import create_route
 from apps.incidents import lifecycle, merging
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
+from apps.paging.pagerduty_incidents import link_external_incident
+from apps.status_pages.models import StatusPage, Update
+from apps.status_pages.status_page import public_page, shared_links
+from apps.status_pages.updates.incident_status import build_status
+from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.paging_routes import PAGERDUTY_INCIDENT_ID, get_pagerduty_incident, pager
 from tests.communications.support.subscribing import (
     ADA,

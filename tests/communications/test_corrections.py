@@ -9,14 +9,14 @@ import pytest
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.communications.chat import live_messages
-from apps.communications.models import Update
-from apps.communications.notifications.routes import create_route
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.updates.corrections import correct_update
-from apps.communications.updates.lifecycle import post_update
+from apps.chat import live_messages
+from apps.communications.incidents.routes import create_route
 from apps.incidents.corrections import correct as correct_incident
 from apps.incidents.streams import EXTERNAL, get_visible_events
+from apps.notifications.outbox import enqueue
+from apps.status_pages.models import Update
+from apps.status_pages.updates.corrections import correct_update
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.paging_routes import deliver

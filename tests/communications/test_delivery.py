@@ -11,9 +11,10 @@ from django.db import connections
 from django.utils import timezone
 
 from apps.approvals.requests.lifecycle import request_approval
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery, dispatcher
-from apps.communications.outbox.outbox import enqueue, enqueue_thread_root
+from apps.communications import dispatcher
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.notifications.outbox import enqueue, enqueue_thread_root
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from tests.accounts.factories import PersonFactory

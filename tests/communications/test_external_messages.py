@@ -13,13 +13,13 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.expiry import process_deadlines
-from apps.communications.models import PendingUpdate, Update
-from apps.communications.updates import approval
-from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.incidents import lifecycle
 from apps.incidents.lifecycle import take_command
 from apps.incidents.models import Incident
+from apps.status_pages.models import PendingUpdate, Update
+from apps.status_pages.updates import approval
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.approvals.baseline import approve_configuration

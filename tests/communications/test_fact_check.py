@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.communications.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions
+from apps.status_pages.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions
 
 NOW = datetime(2026, 3, 1, 3, 0, tzinfo=UTC)
 DATA_LOST = IncidentFacts(NOW, losses=["Orders since 02:40 are gone."])

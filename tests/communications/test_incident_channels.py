@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from slack_sdk import WebClient
 
-from apps.communications.chat import incident_channels
-from apps.communications.models import IncidentChannel
-from apps.communications.outbox.outbox import enqueue
+from apps.chat import incident_channels
+from apps.chat.models import IncidentChannel
+from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.communications.workspace import MIA, TEAM, deliver

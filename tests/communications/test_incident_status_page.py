@@ -11,13 +11,13 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
-from apps.communications.status_page import live, shared_links
-from apps.communications.updates.incident_status import build_status
-from apps.communications.updates.lifecycle import post_update
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.rollbacks import events as runs
+from apps.status_pages.status_page import live, shared_links
+from apps.status_pages.updates.incident_status import build_status
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.incidents.factories import create_live_deployment
@@ -92,10 +92,10 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
     browser = browser_for(stella)
     for path in (
         "/",
-        reverse("communications:home_poll"),
+        reverse("status_pages:home_poll"),
         incident.status_url,
         incident.status_url + "?order=oldest",
-        reverse("communications:status_poll", args=[incident.pk]),
+        reverse("status_pages:status_poll", args=[incident.pk]),
     ):
         response = browser.get(path)
         assert response.status_code == 200
@@ -107,7 +107,7 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
 def test_live_fragment_matches_initial_page(browser_for, ian, stella, incident):
     post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     full_page = browser_for(ian).get(incident.status_url).content.decode()
-    live_response = browser_for(stella).get(reverse("communications:status_poll", args=[incident.pk])).content.decode()
+    live_response = browser_for(stella).get(reverse("status_pages:status_poll", args=[incident.pk])).content.decode()
     fragment = live_response[live_response.index('<div id="status"') : live_response.index("</hx-partial>")]
     for line in ("Links fail.", 'data-phase="investigating"', "<strong>By "):
         assert line in full_page
@@ -137,7 +137,7 @@ def test_other_organisation_gets_404(browser_for, mallory, incident):
 
 
 def test_update_form_offers_templates_and_posts_update(browser_for, ian, stella, incident):
-    path = reverse("communications:create_update", args=[incident.pk])
+    path = reverse("status_pages:create_update", args=[incident.pk])
     browser = browser_for(ian)
     assert "Templates" in browser.get(path).content.decode()
     response = browser.post(

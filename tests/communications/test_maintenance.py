@@ -12,13 +12,13 @@ from django.utils import timezone
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.communications.maintenance import lifecycle
-from apps.communications.maintenance.publishing import Announcement
-from apps.communications.models import Component, Maintenance
-from apps.communications.status_page import public_page
-from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.maintenance_notifications import notify_of_maintenance
 from apps.deployments.windows import plan_window
+from apps.status_pages.maintenance import lifecycle
+from apps.status_pages.maintenance.publishing import Announcement
+from apps.status_pages.models import Component, Maintenance
+from apps.status_pages.status_page import public_page
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.subscribers.maintenance_notifications import notify_of_maintenance
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import ADA, deliver, list_emails
@@ -104,7 +104,7 @@ def test_maintenance_appears_in_feed_and_calendar(client, portal, ian):
 def test_release_window_prefills_announcement(portal, ian, browser_for, api_client_for):
     start = timezone.now() + 24 * HOUR
     window = plan_window(portal.environment, by=SYSTEM, name="Portal 3", starts_at=start, ends_at=start + HOUR)
-    form = browser_for(ian).get(reverse("communications:maintenance"), {"window": window.pk}).context["form"]
+    form = browser_for(ian).get(reverse("status_pages:maintenance"), {"window": window.pk}).context["form"]
     assert (form.initial["title"], form.initial["parts"]) == ("Portal 3", [str(portal.pk)])
     response = api_client_for(ian).post("/maintenance", {"window": str(window.pk)})
     assert response.status_code == 201

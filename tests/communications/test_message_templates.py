@@ -6,11 +6,11 @@ import re
 
 import pytest
 
-from apps.communications.models import Update
-from apps.communications.updates.message_templates import list_templates, render_template
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import lifecycle
+from apps.status_pages.models import Update
+from apps.status_pages.updates.message_templates import list_templates, render_template
 from apps.timeline.audit_log import SYSTEM
 from tests.incidents.factories import create_live_deployment
 from tests.providers.factories import ConnectionFactory

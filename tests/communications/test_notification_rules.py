@@ -10,19 +10,21 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists.lifecycle import create_checklist
-from apps.communications.models import Notification, Route, Update
-from apps.communications.notifications import delivery, dispatcher
-from apps.communications.notifications.channels import get_channel_inventory
-from apps.communications.notifications.direct_messages import send_update_reminders
-from apps.communications.notifications.routes import create_route, retire_route
-from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
-from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.resolution import post_resolution
+from apps.communications import dispatcher
+from apps.communications.channels import get_channel_inventory
+from apps.communications.direct_messages import send_update_reminders
+from apps.communications.incidents.routes import create_route, retire_route
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import lifecycle
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Incident
 from apps.incidents.terms import set_clients
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.notifications.outbox import THREAD_ROOT_PREFIX
+from apps.status_pages.models import Route, Update
+from apps.status_pages.updates.lifecycle import post_update
+from apps.status_pages.updates.resolution import post_resolution
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

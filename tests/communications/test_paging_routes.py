@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.communications.chat.pagerduty_incidents import get_reference, link_external_incident
-from apps.communications.notifications import dispatcher
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.updates.lifecycle import post_update
+from apps.communications import dispatcher
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle
+from apps.notifications.outbox import enqueue
+from apps.paging.pagerduty_incidents import get_reference, link_external_incident
+from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.paging_routes import PAGERDUTY_INCIDENT_ID, deliver, get_pagerduty_incident, pager
 
 __all__ = ["pager"]

@@ -15,29 +15,25 @@ from django.utils import timezone
 from apps.accounts.actors import SCIM
 from apps.accounts.events import EMAIL_CHANGED
 from apps.approvals.models import Rule
-from apps.communications.chat import incident_channels, live_messages
-from apps.communications.maintenance import lifecycle as maintenance_lifecycle
-from apps.communications.maintenance.publishing import Announcement
-from apps.communications.models import (
-    Maintenance,
-    Notification,
-    NotifiedIncident,
-    NotifiedRecipient,
-    StatusPage,
-    Subscription,
-)
-from apps.communications.notifications import dispatcher, incident_notices, scope_announcements, stopped_runs
-from apps.communications.notifications.personal_messages import RecipientChannels
-from apps.communications.notifications.routes import create_route, retire_route
-from apps.communications.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, WITHDRAWN
-from apps.communications.status_page import public_page, shared_links
-from apps.communications.subscribers import maintenance_notifications, subscriptions
-from apps.communications.subscribers.email_texts import get_subscription_token
-from apps.communications.updates.lifecycle import post_update
+from apps.chat import incident_channels, live_messages
+from apps.communications import dispatcher
+from apps.communications.incidents import incident_notices, scope_announcements
+from apps.communications.incidents.routes import create_route, retire_route
+from apps.communications.runs import stopped_runs
 from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Client
 from apps.incidents.scope_changes import ImpactChange
+from apps.notifications.models import Notification
+from apps.notifications.personal_messages import RecipientChannels
+from apps.status_pages.maintenance import lifecycle as maintenance_lifecycle
+from apps.status_pages.maintenance.publishing import Announcement
+from apps.status_pages.models import Maintenance, NotifiedIncident, NotifiedRecipient, StatusPage, Subscription
+from apps.status_pages.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, WITHDRAWN
+from apps.status_pages.status_page import public_page, shared_links
+from apps.status_pages.subscribers import maintenance_notifications, subscriptions
+from apps.status_pages.subscribers.email_texts import get_subscription_token
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import record_event
 from tests.communications.support.paging_routes import pager
 from tests.communications.support.subscribing import (

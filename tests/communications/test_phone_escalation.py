@@ -10,11 +10,11 @@ from django.test import Client
 
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import remind
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery
-from apps.communications.notifications.approval_notifications import describe_reminder_channels
-from apps.communications.notifications.sample_message import send_test_notification
-from apps.communications.people import preferences
+from apps.communications.approvals.approval_notifications import describe_reminder_channels
+from apps.communications.sample_message import send_test_notification
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.notifications.people import preferences
 from apps.providers.connections import webhooks
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_production_environment

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from apps.communications.notifications import delivery
-from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.message_templates import render_template
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
 from apps.incidents.commitments import list_open_follow_ups
+from apps.notifications import delivery
+from apps.status_pages.updates.lifecycle import post_update
+from apps.status_pages.updates.message_templates import render_template
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 

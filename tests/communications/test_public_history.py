@@ -8,17 +8,17 @@ from xml.etree import ElementTree
 import pytest
 from django.utils import timezone
 
-from apps.communications.models import Component, DailyCheckSummary
-from apps.communications.status_page import public_page
-from apps.communications.status_page.check_summaries import summarise_checks
-from apps.communications.status_page.uptime import list_histories
-from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.resolution import post_resolution
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.monitoring import MonitoringChange
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.status_pages.models import Component, DailyCheckSummary
+from apps.status_pages.status_page import public_page
+from apps.status_pages.status_page.check_summaries import summarise_checks
+from apps.status_pages.status_page.uptime import list_histories
+from apps.status_pages.updates.lifecycle import post_update
+from apps.status_pages.updates.resolution import post_resolution
 from apps.timeline.audit_log import SYSTEM
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page
 from tests.incidents.factories import IncidentFactory, create_production_environment

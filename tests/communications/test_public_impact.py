@@ -8,13 +8,13 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.status_page import feed, public_page
-from apps.communications.status_page.uptime import list_histories
-from apps.communications.updates.incident_status import build_status
-from apps.communications.updates.lifecycle import post_update
 from apps.detection.detections import record_detection
 from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
 from apps.incidents.scope_changes import ImpactChange
+from apps.status_pages.status_page import feed, public_page
+from apps.status_pages.status_page.uptime import list_histories
+from apps.status_pages.updates.incident_status import build_status
+from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.stage import api_client_for, browser_for

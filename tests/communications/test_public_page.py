@@ -9,14 +9,14 @@ import pytest
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from apps.communications.models import Component, StatusPage
-from apps.communications.status_page import public_page
-from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.unannounced_incidents import mark_not_public
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
+from apps.status_pages.models import Component, StatusPage
+from apps.status_pages.status_page import public_page
+from apps.status_pages.updates.lifecycle import post_update
+from apps.status_pages.updates.unannounced_incidents import mark_not_public
 from tests.accounts.browser import localhost_site, open_page
 from tests.communications.support.public import PAGE, amy, create_probe_round, open_status_page
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -30,7 +30,7 @@ UNCONFIRMED_TEXT = "Status unknown: The portal"
 
 def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, environment):
     assert client.get(PAGE).status_code == client.get("/status/nobody/").status_code == 404
-    path = reverse("communications:edit_status_page")
+    path = reverse("status_pages:edit_status_page")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
     assert "Not public" in browser.get(path).content.decode()
@@ -42,7 +42,7 @@ def test_page_is_closed_until_admin_opens_it(client, browser_for, ian, amy, envi
 
 def test_component_absent_from_form_keeps_its_name(browser_for, amy, open_status_page, environment):
     other = EnvironmentFactory(service=ServiceFactory(organisation=environment.organisation))
-    path = reverse("communications:edit_status_page")
+    path = reverse("status_pages:edit_status_page")
     assert browser_for(amy).post(path, {"open": "on", f"name_{other.pk}": "Exports"}).status_code == 302
     assert set(Component.objects.values_list("environment", "name")) == {
         (environment.pk, "The portal"),
@@ -89,7 +89,7 @@ def test_unannounced_incident_prevents_healthy_status_until_suppressed(
     assert UNCONFIRMED_TEXT in client.get(PAGE).content.decode()
     internal_html = browser_for(ian).get(incident.get_absolute_url(), {"tab": "updates"}).text
     assert "<h2>Public update</h2>" in internal_html
-    suppress_url = reverse("communications:mark_not_public", args=[incident.pk])
+    suppress_url = reverse("status_pages:mark_not_public", args=[incident.pk])
     assert browser_for(ian).post(suppress_url, {"reason": "Only our own reports are late"}).status_code == 302
     assert "All systems operational" in client.get(PAGE).content.decode()
     assert "<h2>Public update</h2>" not in browser_for(ian).get(incident.get_absolute_url(), {"tab": "updates"}).text
@@ -120,7 +120,7 @@ def test_resolved_incident_moves_to_history(client, open_status_page, incident, 
 @pytest.fixture
 def stable_etag(monkeypatch):
     """Turn off the ETag's periodic change, which could fall between two requests."""
-    monkeypatch.setattr("apps.communications.views.public_page.MAX_MEASUREMENT_AGE_SECONDS", float("inf"))
+    monkeypatch.setattr("apps.status_pages.views.public_page.MAX_MEASUREMENT_AGE_SECONDS", float("inf"))
 
 
 @pytest.mark.usefixtures("stable_etag")

@@ -13,11 +13,12 @@ from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval
 from apps.approvals.requests.reminders import remind
-from apps.communications.models import Device, Notification
-from apps.communications.notifications import delivery, dispatcher
-from apps.communications.notifications.reachability import find_unreachable_approvers
-from apps.communications.people import devices, preferences
+from apps.communications import dispatcher
+from apps.communications.approvals.reachability import find_unreachable_approvers
 from apps.core.exceptions import InvalidInputError
+from apps.notifications import delivery
+from apps.notifications.models import Device, Notification
+from apps.notifications.people import devices, preferences
 from apps.timeline.models import Event
 from tests.communications.fake_services import Browser, mail_server, push_service
 from tests.incidents.factories import IncidentFactory

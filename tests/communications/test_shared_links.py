@@ -10,18 +10,18 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.models import Link
-from apps.communications.status_page import shared_links
-from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import notes
+from apps.status_pages.models import Link
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.live_server import StreamListener, run_server
 
 pytestmark = pytest.mark.django_db
 
 
 def get_link_path(link):
-    return reverse("communications:link", args=[shared_links.get_token(link)])
+    return reverse("status_pages:link", args=[shared_links.get_token(link)])
 
 
 def test_link_shows_only_updates_for_its_audience(client, incident, ian):
@@ -105,13 +105,13 @@ def test_api_shares_and_revokes_link(api_client_for, client, ian, incident):
 
 
 def test_user_creates_and_revokes_link_in_ui(browser_for, ian, stella, incident):
-    path = reverse("communications:links", args=[incident.pk])
+    path = reverse("status_pages:links", args=[incident.pk])
     assert browser_for(stella).get(path).status_code == 403
     browser = browser_for(ian)
     assert browser.post(path, {"audience": "public", "hours": "24"}).status_code == 302
     link = incident.links.get()
     assert shared_links.get_url(link) in browser.get(path).content.decode()
-    assert browser.post(reverse("communications:revoke_link", args=[incident.pk, link.pk])).status_code == 302
+    assert browser.post(reverse("status_pages:revoke_link", args=[incident.pk, link.pk])).status_code == 302
     assert shared_links.get_url(link) not in browser.get(path).content.decode()
 
 

@@ -14,13 +14,14 @@ from apps.accounts.actors import SCIM
 from apps.accounts.lifecycle import reactivate_person
 from apps.accounts.models import Organisation
 from apps.approvals.models import ApprovalRequest
-from apps.communications.chat import commands, incident_forms, interactions
-from apps.communications.models import ChatAccount, Update
-from apps.communications.updates.lifecycle import post_update
+from apps.chat import commands, incident_forms, interactions
 from apps.incidents.models import Incident, Note
+from apps.notifications.models import ChatAccount
 from apps.providers.adapters.slack.provider import Slack
 from apps.providers.connections import listeners
 from apps.providers.connections.lifecycle import replace_credentials
+from apps.status_pages.models import Update
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

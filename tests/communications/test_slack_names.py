@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.communications.chat import role_mentions
+from apps.chat import role_mentions
 from apps.incidents.models import Incident, Note
 from apps.providers.adapters.slack import modals
 from apps.timeline.audit_log import SYSTEM

@@ -12,8 +12,8 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.communications.chat import accounts, submissions
-from apps.communications.models import ChatSubmission
+from apps.chat import accounts, submissions
+from apps.chat.models import ChatSubmission
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.models import Notification, Subscription
-from apps.communications.notifications import delivery
-from apps.communications.notifications.routes import create_route
-from apps.communications.status_page import public_page
-from apps.communications.subscribers import subscriptions
-from apps.communications.updates.lifecycle import post_update
+from apps.communications.incidents.routes import create_route
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.status_pages.models import Subscription
+from apps.status_pages.status_page import public_page
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
 from tests.communications.fake_services import mail_server
 from tests.incidents.factories import IncidentFactory

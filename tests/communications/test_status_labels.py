@@ -7,24 +7,24 @@ import re
 
 import pytest
 
-from apps.communications import status_labels
+from apps.status_pages import status_labels
 from tests.conventions.sources import ROOT, list_module_paths
 
 TEMPLATES = [
     *(f"templates/communications/{name}.html" for name in ("public", "_updates", "_status", "status", "link")),
     *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_details")),
-    "templates/communications/_component_history.html",
+    "templates/status_pages/_component_history.html",
     *(f"templates/communications/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
     *(f"templates/communications/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),
-    "apps/communications/updates/incident_status.py",
-    "apps/communications/updates/milestones.py",
-    "apps/communications/subscribers/email_texts.py",
+    "apps/status_pages/updates/incident_status.py",
+    "apps/status_pages/updates/milestones.py",
+    "apps/status_pages/subscribers/email_texts.py",
 ]
 ALLOWED_WORDS = {"from", "to", "until", "since", "by", "status"}  # connecting words around times and names
-FAILURE_HINT = "Define the text in apps/communications/status_labels.py and use {{ labels.CONSTANT_NAME }} here."
+FAILURE_HINT = "Define the text in apps/status_pages/status_labels.py and use {{ labels.CONSTANT_NAME }} here."
 
 
 @pytest.mark.parametrize("name", TEMPLATES)

@@ -6,8 +6,8 @@ import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 
-from apps.communications.models import StatusPage, StatusPageLogo
-from apps.communications.status_page.logo import MAX_LOGO_BYTES
+from apps.status_pages.models import StatusPage, StatusPageLogo
+from apps.status_pages.status_page.logo import MAX_LOGO_BYTES
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.conventions.sources import ROOT
 
@@ -22,7 +22,7 @@ def build_upload(content):
 
 
 def test_uploaded_logo_is_served_while_the_page_is_public(browser_for, amy):
-    browser, path = browser_for(amy), reverse("communications:edit_status_page")
+    browser, path = browser_for(amy), reverse("status_pages:edit_status_page")
     assert browser.post(path, {"open": "on", "logo": build_upload(PNG)}).status_code == 302
     assert f"{PAGE}logo?v=" in browser.get(PAGE).content.decode()
     response = browser.get(f"{PAGE}logo")
@@ -44,7 +44,7 @@ def test_invalid_logo_is_rejected_and_typed_fields_are_kept(client, browser_for,
     response = client.post(API_PATH, {"logo": build_upload(content)}, headers=api_client_for(amy, ("admin",)).headers)
     assert (response.status_code, response.json()["field"]) == (status, "logo")
     data = {"open": "on", "intro": "Typed introduction", "logo": build_upload(content)}
-    response = browser_for(amy).post(reverse("communications:edit_status_page"), data)
+    response = browser_for(amy).post(reverse("status_pages:edit_status_page"), data)
     assert (response.status_code, list(response.context["form"].errors)) == (422, ["logo"])
     assert "Typed introduction" in response.content.decode()
     assert (StatusPage.objects.get().intro, StatusPageLogo.objects.count()) == ("Hello", 0)

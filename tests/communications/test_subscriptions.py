@@ -11,16 +11,17 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.rest_api import RateLimitError
-from apps.communications.models import Component, Notification, Subscription
-from apps.communications.status_page import public_page, shared_links
-from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.email_texts import get_subscription_token
-from apps.communications.subscribers.mailing import email_subscribers
-from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.providers.connections.webhooks import hook_received
+from apps.status_pages.models import Component, Subscription
+from apps.status_pages.status_page import public_page, shared_links
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.subscribers.email_texts import get_subscription_token
+from apps.status_pages.subscribers.mailing import email_subscribers
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import (
     ADA,
@@ -113,7 +114,7 @@ def test_shared_link_subscriber_gets_its_audience_updates_until_revoked(
     client, organisation, incident, ian, provider_simulators
 ):
     link = shared_links.create_link(incident, by=ian, audience="stakeholder")
-    path = reverse("communications:link", args=[shared_links.get_token(link)])
+    path = reverse("status_pages:link", args=[shared_links.get_token(link)])
     assert f"{path}/subscribe" in client.get(path).content.decode()
     assert client.post(f"{path}/subscribe", {"address": ADA}).status_code == 200
     subscriptions.confirm(Subscription.objects.get())
@@ -254,7 +255,7 @@ def test_subscribing_requires_email_connection(client, organisation, environment
 def test_tampered_subscription_link_returns_404(client, organisation):
     token = get_subscription_token(create_subscriptions(organisation, ADA)[0])
     for changed in (token[:-1] + ("A" if token[-1] != "A" else "B"), token.partition(".")[0], "x"):
-        path = reverse("communications:subscription", args=[changed])
+        path = reverse("status_pages:subscription", args=[changed])
         assert client.get(path).status_code == client.post(path).status_code == 404
     assert Subscription.objects.count() == 1
 
@@ -262,7 +263,7 @@ def test_tampered_subscription_link_returns_404(client, organisation):
 @pytest.mark.django_db
 def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_for, client, organisation, amy, ian):
     create_subscriptions(organisation, ADA, "=bo@agency.example")
-    path = reverse("communications:subscribers")
+    path = reverse("status_pages:subscribers")
     assert browser_for(ian).get(path).status_code == 403
     browser = browser_for(amy)
     assert "<dt>Active</dt><dd>2</dd>" in browser.get(path).content.decode()
@@ -271,7 +272,7 @@ def test_admins_can_list_export_and_erase_subscribers(browser_for, api_client_fo
     assert f"{ADA},all components,heard," in csv_text
     assert "'=bo@agency.example" in csv_text  # prevents CSV formula injection
     ada = Subscription.objects.get(email=ADA)
-    assert browser.post(reverse("communications:erase_subscriber", args=[ada.pk])).status_code == 302
+    assert browser.post(reverse("status_pages:erase_subscriber", args=[ada.pk])).status_code == 302
     api = api_client_for(amy, ("read", "admin"))
     (bo,) = api.get("/subscribers").json()["items"]
     assert bo["address"] == "=bo@agency.example"
@@ -290,7 +291,7 @@ def test_removing_a_component_does_not_subscribe_its_followers_to_others(
     public_page.configure(organisation, by=amy, open=True, intro="", names=names, mail=mail)
     assert email_subscribers(post_update(incident, by=ian, audience="public", text="Links fail.")) == 0
     # The subscriber can opt in to the remaining components.
-    path = reverse("communications:subscription", args=[get_subscription_token(subscription)])
+    path = reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
     assert "Subscribe to all components" in client.get(path).content.decode()
     client.post(f"{path}/confirmation")
     assert email_subscribers(post_update(incident, by=ian, audience="public", text="Links still fail.")) == 1
@@ -306,7 +307,7 @@ def test_stale_forms_do_not_subscribe_to_all_components(
     names = {environment.pk: environment.service.slug for environment in remaining}
     public_page.configure(organisation, by=amy, open=True, intro="", names=names, mail=mail)
 
-    path = reverse("communications:subscription", args=[get_subscription_token(subscription)])
+    path = reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
     confirmation = client.post(f"{path}/confirmation", {"parts": api.pk})
     new_request = client.post(SUBSCRIBE_URL, {"address": "bo@agency.example", "parts": api.pk})
     for response in (confirmation, new_request):

@@ -7,11 +7,11 @@ import json
 import pytest
 
 from apps.approvals.requests import lifecycle as questions
-from apps.communications.chat.role_mentions import set_groups
-from apps.communications.models import Notification
-from apps.communications.updates.lifecycle import post_update
+from apps.chat.role_mentions import set_groups
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle
+from apps.notifications.models import Notification
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import deliver
 from tests.incidents.factories import IncidentFactory, create_production_environment

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.notifications.routes import create_route
-from apps.communications.notifications.template_preview import TemplateRenderer
-from apps.communications.updates.fact_check import find_placeholders
-from apps.communications.updates.lifecycle import post_update
+from apps.communications.incidents.routes import create_route
+from apps.communications.template_preview import TemplateRenderer
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle
 from apps.playbooks.definition.guidance import Message
@@ -15,6 +13,8 @@ from apps.playbooks.definition.placeholders import PLACEHOLDER_DESCRIPTIONS
 from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.editor.message_preview import SAMPLE_VALUES
 from apps.playbooks.file_format.parser import parse
+from apps.status_pages.updates.fact_check import find_placeholders
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory

@@ -7,11 +7,11 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.models import Update
-from apps.communications.updates import lifecycle
-from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.incidents import lifecycle as incidents
+from apps.status_pages.models import Update
+from apps.status_pages.updates import lifecycle
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.models import Event
 
 

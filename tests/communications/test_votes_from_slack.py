@@ -13,10 +13,10 @@ from apps.accounts.models import Organisation
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.handlers import DecisionHandlers, Fact
-from apps.communications.chat import accounts, buttons
-from apps.communications.chat.live_messages import build_request_card
-from apps.communications.models import ChatAccount, Notification
+from apps.chat import accounts, buttons
+from apps.chat.live_messages import build_request_card
 from apps.core.exceptions import ApplicationError
+from apps.notifications.models import ChatAccount, Notification
 from apps.providers.adapters.slack.conversation_blocks import build_payload
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.timeline.audit_log import SYSTEM
@@ -263,7 +263,7 @@ def test_admin_can_unlink_another_persons_chat_account(linked_account, mia, ian,
     amy = PersonFactory(organisation=environment.organisation, roles=["admin"])
     person_url, unlink_url = (
         reverse("accounts:person", args=[mia.pk]),
-        reverse("communications:unlink_chat", args=[linked_account.pk]),
+        reverse("chat:unlink_chat", args=[linked_account.pk]),
     )
     assert unlink_url not in browser_for(ian).get(person_url).content.decode()
     assert browser_for(ian).post(unlink_url).status_code == 403

@@ -13,9 +13,9 @@ from django.test import Client
 from slack_sdk.models.views import View
 from slack_sdk.signature import SignatureVerifier
 
-from apps.communications.chat import live_messages
-from apps.communications.models import LiveMessage
-from apps.communications.notifications import delivery
+from apps.chat import live_messages
+from apps.chat.models import LiveMessage
+from apps.notifications import delivery
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 

@@ -14,7 +14,7 @@ EXEMPT_NAMES: dict[str, set[str]] = {
     "apps/approvals/api/schemas.py": {"given"},
     "rollback_portal/client/resources.py": {"given"},
     # Form fields.
-    "apps/communications/views/chat.py": {"mine"},
+    "apps/chat/views.py": {"mine"},
     "apps/postmortems/forms.py": {"chosen"},
     # The SDK's released interface.
     "rollback_portal/sdk/api_client.py": {"shown"},

@@ -56,7 +56,7 @@ def build_deprecated_api_paths_table() -> str:
 
 def build_deprecated_api_fields_table() -> str:
     """Return the table of deprecated API fields, with the schemas that have them."""
-    from apps.communications.status_page.banner import Banner
+    from apps.status_pages.status_page.banner import Banner
     from rollback_portal.api import api
     from tests.openapi import list_renamed_fields
 

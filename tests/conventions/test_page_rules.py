@@ -16,22 +16,22 @@ RUNNER_VIEWS = {f"providers:runner_{name}" for name in ("enrol", "poll", "job_st
 RUNNER_VIEWS.add("runner_local_rollback")
 # Views that need no login. Every other view must require authentication.
 PUBLIC_VIEWS = {
-    "communications:link",  # secret link
-    "communications:link_stream",
-    "communications:link_poll",
-    "communications:public",
-    "communications:feed",
-    "communications:rss",
-    "communications:calendar",
-    "communications:logo",
-    "communications:banner",
-    "communications:subscribe",
-    "communications:subscribe_by_link",  # secret link
-    "communications:subscription",  # emailed token
-    "communications:confirm_subscription",
+    "status_pages:link",  # secret link
+    "status_pages:link_stream",
+    "status_pages:link_poll",
+    "status_pages:public",
+    "status_pages:feed",
+    "status_pages:rss",
+    "status_pages:calendar",
+    "status_pages:logo",
+    "status_pages:banner",
+    "status_pages:subscribe",
+    "status_pages:subscribe_by_link",  # secret link
+    "status_pages:subscription",  # emailed token
+    "status_pages:confirm_subscription",
     "communications:create_receipt",  # token in the push notification
-    "communications:page_link",  # token in the page
-    "communications:page_keypress",
+    "paging:page_link",  # token in the page
+    "paging:page_keypress",
     "assistants:mcp",  # needs a personal token
     "drills:feed",  # secret URL
     "readyz",
@@ -137,9 +137,9 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     csrf_client.cookies = browser.cookies
     responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
-    token_authenticated = {"communications:subscription", "communications:create_receipt"}  # authenticated by a token
+    token_authenticated = {"status_pages:subscription", "communications:create_receipt"}  # authenticated by a token
     token_authenticated |= {"accounts:scim", "accounts:scim_root"}
-    token_authenticated |= {"communications:page_link", "communications:page_keypress"}
+    token_authenticated |= {"paging:page_link", "paging:page_keypress"}
     token_authenticated.add("assistants:mcp")
     csrf_exempt = {"readyz", "webhook", "pagerduty_enqueue", *token_authenticated, *RUNNER_VIEWS}
     csrf_exempt.add("single_sign_on_logout")  # signed by the SSO provider

@@ -14,7 +14,7 @@ STATE_TRANSITION_MODULES = {
     "apps/providers/runners/jobs.py": "runner jobs",
     "apps/approvals/requests/handlers.py": "close() sets the final state of an approval request",
     "apps/checklists/states.py": "move()",
-    "apps/communications/notifications/delivery.py": "claims a message and stores the delivery result",
+    "apps/notifications/delivery.py": "claims a message and stores the delivery result",
     "apps/releases/targets/image_lookup.py": "stores the result of a registry lookup",
     "apps/releases/verification/verdict_storage.py": "stores the verdict of an observation",
     "apps/drills/states.py": "move()",

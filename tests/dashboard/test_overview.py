@@ -7,11 +7,11 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.communications.page_models import Page, PageLevel
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
+from apps.paging.models import Page, PageLevel
 from apps.releases.marking import mark_unfit
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in

@@ -7,8 +7,8 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.communications.models import Notification
-from apps.communications.notifications import dispatcher, group_notifications, run_notifications
+from apps.communications import dispatcher
+from apps.communications.runs import group_notifications, run_notifications
 from apps.demo import seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
@@ -17,6 +17,7 @@ from apps.drills import reminders
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
 from apps.providers.models import Runner

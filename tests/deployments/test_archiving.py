@@ -12,7 +12,6 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
 from apps.checks.probe import claim_due_environments
-from apps.communications.status_page import public_page
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.widgets import PickerWidget
 from apps.deployments import archiving, lifecycle
@@ -23,6 +22,7 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.releases.overview import get_production_environments
 from apps.releases.tracking import poll_schedule
+from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.conftest import make_api_client, make_browser

@@ -8,10 +8,10 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.models import Notification, PersonalChannel
-from apps.communications.notifications.blocked_deployments import announce_blocked_deployments
-from apps.communications.notifications.personal_messages import RecipientChannels
+from apps.communications.releases.blocked_deployments import announce_blocked_deployments
 from apps.deployments.events import DEPLOYMENT_BLOCKED
+from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.personal_messages import RecipientChannels
 from apps.providers.registry import get_provider
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.api.schemas import DeploymentResponse

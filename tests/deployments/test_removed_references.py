@@ -6,12 +6,12 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications import removed_references
-from apps.communications.models import Component, Maintenance, Route, StatusPage
 from apps.deployments import archiving
 from apps.detection.models import AlertRule
 from apps.incidents import terms
 from apps.providers.models import Connection
+from apps.status_pages import removed_references
+from apps.status_pages.models import Component, Maintenance, Route, StatusPage
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.stage import environment
@@ -107,7 +107,7 @@ def test_maintenance_warns_while_a_component_is_archived_or_none_is_left(environ
 
     archiving.archive_environment(environment, by=admin)
     assert "Web" in fetch_warning()
-    assert fetch_warning() in browser_for(commander).get(reverse("communications:maintenance")).text
+    assert fetch_warning() in browser_for(commander).get(reverse("status_pages:maintenance")).text
     archiving.restore_environment(environment, by=admin)
     assert fetch_warning() == ""
     archiving.archive_service(environment.service, by=admin)

@@ -13,7 +13,6 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.visibility import Visibility
-from apps.communications.models import Component, Maintenance
 from apps.deployments import archiving
 from apps.detection import alert_incidents, alert_rules, alert_storage, alerts
 from apps.detection.models import Alert
@@ -22,6 +21,7 @@ from apps.incidents.environment_status import describe_firing_alerts
 from apps.incidents.event_visibility import filter_events
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
+from apps.status_pages.models import Component, Maintenance
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal import retention

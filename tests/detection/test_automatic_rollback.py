@@ -8,9 +8,6 @@ from typing import Any
 import pytest
 
 from apps.approvals.rules.standard_rules import create_missing_rules
-from apps.communications.models import Notification
-from apps.communications.notifications.delivery import deliver_due
-from apps.communications.paging import alert_paging
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
 from apps.detection import alert_rules, events, verdicts, watches
@@ -22,6 +19,9 @@ from apps.health.status import get_health
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging
 from apps.incidents.models import Incident
+from apps.notifications.delivery import deliver_due
+from apps.notifications.models import Notification
+from apps.paging import alert_paging
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM

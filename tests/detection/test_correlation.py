@@ -9,13 +9,13 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.updates.lifecycle import post_update
 from apps.deployments.models import Environment
 from apps.detection.alerts import ingest_alerts
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents import corrections, impact_history, lifecycle, merging, scope
 from apps.incidents.models import Incident
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.alerts import Alert as AlertEvent
 from tests.accounts.factories import PersonFactory

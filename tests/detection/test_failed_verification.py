@@ -9,9 +9,7 @@ from django.utils import timezone
 
 from apps.accounts.on_call import rotations
 from apps.accounts.permission_codes import PROPOSE
-from apps.communications.models import Notification
-from apps.communications.notifications import failed_verifications as notifications
-from apps.communications.notifications import personal_messages
+from apps.communications.releases import failed_verifications as notifications
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Environment
@@ -21,6 +19,8 @@ from apps.detection.models import Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.notifications import personal_messages
+from apps.notifications.models import Notification
 from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment

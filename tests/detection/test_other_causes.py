@@ -9,8 +9,8 @@ from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.approvals.rule_lifecycle import create_rule
-from apps.communications.chat.proposal_form import build_proposal_form
-from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.chat.proposal_form import build_proposal_form
+from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.models import SchemaSource

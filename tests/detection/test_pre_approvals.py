@@ -14,8 +14,6 @@ from apps.accounts.models import RoleAssignment
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.pre_approvals import grant_from_pre_approval
-from apps.communications.models import Update
-from apps.communications.updates.auto_rollback_updates import announce_automatic_rollbacks
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.lifecycle import change_environment
@@ -25,6 +23,8 @@ from apps.detection.watch_polling import poll_watch
 from apps.incidents import lifecycle
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
+from apps.status_pages.models import Update
+from apps.status_pages.updates.auto_rollback_updates import announce_automatic_rollbacks
 from apps.timeline.audit_log import SYSTEM
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve

@@ -8,7 +8,6 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.lifecycle import deactivate_person
-from apps.communications.models import Notification
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.dashboard.due_items import list_due_items
 from apps.deployments import lifecycle as deployments
@@ -17,6 +16,7 @@ from apps.drills.models import Drill
 from apps.drills.step_times import list_run_timings
 from apps.drills.upcoming import list_upcoming
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks import upkeep
 from apps.playbooks.definition.drill_dates import add_drill_interval

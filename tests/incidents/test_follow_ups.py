@@ -9,11 +9,11 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
-from apps.communications.updates.lifecycle import post_update
 from apps.core.exceptions import ApplicationError
 from apps.incidents import lifecycle
 from apps.incidents.commitments import list_follow_ups, list_open_follow_ups
 from apps.incidents.models import Incident
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.errors import raises_code

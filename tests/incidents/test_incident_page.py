@@ -10,13 +10,13 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.updates import message_templates
-from apps.communications.updates.message_templates import MessageTemplate
 from apps.dashboard.situation import Situation
 from apps.health.models import ProbeRound
 from apps.incidents.models import Attachment, Incident, Note
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_sync import apply_url_report
+from apps.status_pages.updates import message_templates
+from apps.status_pages.updates.message_templates import MessageTemplate
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 
 HTMX_HEADERS = {"HX-Request": "true"}
@@ -30,7 +30,7 @@ def incident(environment):
 @pytest.fixture
 def compose(browser_for, ian, incident):
     browser = browser_for(ian)
-    url = reverse("communications:compose", args=[incident.pk])
+    url = reverse("status_pages:compose", args=[incident.pk])
     return lambda headers=None, **fields: browser.post(url, fields, headers=headers)
 
 
@@ -81,7 +81,7 @@ def test_template_keeps_typed_text_and_never_widens_its_audience(
 
 
 def test_stakeholder_cannot_use_composer(browser_for, stella, incident):
-    url = reverse("communications:compose", args=[incident.pk])
+    url = reverse("status_pages:compose", args=[incident.pk])
     assert browser_for(stella).post(url, {"audience": "note", "text": "Hello"}).status_code == 403
 
 

@@ -6,8 +6,6 @@ from django.utils.html import escape
 
 from apps.accounts.visibility import get_internal_visibility
 from apps.checklists import lifecycle as checklists
-from apps.communications.updates.incident_status import build_status
-from apps.communications.updates.lifecycle import post_update
 from apps.dashboard.situation import Situation
 from apps.detection.models import IncidentDetection
 from apps.incidents import lifecycle, merging, scope
@@ -20,6 +18,8 @@ from apps.rollbacks.lifecycle import cancel
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.chart import build_chart
+from apps.status_pages.updates.incident_status import build_status
+from apps.status_pages.updates.lifecycle import post_update
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment, create_responder_for
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario

@@ -13,12 +13,12 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
-from apps.communications.updates import lifecycle as updates
 from apps.core.exceptions import ApplicationError
 from apps.incidents import events, lifecycle, merging, notes, scope, scope_changes
 from apps.incidents.models import Incident, Note
 from apps.postmortems import evidence
 from apps.postmortems import lifecycle as postmortems
+from apps.status_pages.updates import lifecycle as updates
 from apps.timeline.audit_log import record_event
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment, create_responder_for
@@ -73,7 +73,7 @@ def test_page_previews_and_merges(duplicate, survivor, ian, browser_for):
 def test_reads_redirect_and_writes_are_rejected(duplicate, survivor, ian, browser_for, api_client_for):
     merging.merge(duplicate, survivor, by=ian)
     browser, api = browser_for(ian), api_client_for(ian)
-    for name in ("incidents:incident", "incidents:timeline", "communications:status"):
+    for name in ("incidents:incident", "incidents:timeline", "status_pages:status"):
         assert browser.get(reverse(name, args=[duplicate.pk])).url == reverse(name, args=[survivor.pk])
     assert "data-merged" in browser.get(reverse("incidents:poll", args=[duplicate.pk])).content.decode()
     assert browser.post(reverse("incidents:resolve", args=[duplicate.pk])).status_code == 409

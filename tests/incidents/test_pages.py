@@ -6,9 +6,9 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
+from apps.status_pages.updates.lifecycle import post_update
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 
 
@@ -47,7 +47,7 @@ def test_home_page_omits_resolved_incidents(browser_for, ian, environment):
 def test_stakeholder_sees_only_status_pages(browser_for, stella, active_incident):
     browser = browser_for(stella)
     html = browser.get("/").content.decode()
-    assert reverse("communications:status", args=[active_incident.pk]) in html
+    assert reverse("status_pages:status", args=[active_incident.pk]) in html
     assert "v2.31.0" not in html
     assert browser.get(active_incident.get_absolute_url()).url == active_incident.status_url
     assert browser.get("/incidents/").url == "/"

@@ -11,19 +11,19 @@ from django.utils import timezone
 
 from apps.accounts import permission_codes
 from apps.approvals.models import Rule
-from apps.communications.notifications import routes
-from apps.communications.outbox.route_matching import list_eligible_routes
-from apps.communications.status_page import public_page, uptime
-from apps.communications.status_page.banner import Banner
-from apps.communications.subscribers import mailing, subscriptions
-from apps.communications.updates.approval import get_required_approval
-from apps.communications.updates.lifecycle import post_update
+from apps.communications.incidents import routes
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.service_description import change_service
 from apps.detection.detections import record_detection
 from apps.incidents import events, lifecycle, scope, scope_changes, streams
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import ImpactChange
+from apps.status_pages.route_matching import list_eligible_routes
+from apps.status_pages.status_page import public_page, uptime
+from apps.status_pages.status_page.banner import Banner
+from apps.status_pages.subscribers import mailing, subscriptions
+from apps.status_pages.updates.approval import get_required_approval
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client import incidents as cli

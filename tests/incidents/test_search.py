@@ -7,14 +7,14 @@ from django.utils import timezone
 from apps.accounts.people import erasure
 from apps.accounts.permission_codes import SEE
 from apps.accounts.search import candidates
-from apps.communications.updates.corrections import correct_update
-from apps.communications.updates.lifecycle import post_update
 from apps.drills.models import Drill
 from apps.incidents import lifecycle, merging, notes, scope
 from apps.incidents.models import Incident
 from apps.incidents.search_models import SearchDocument
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
+from apps.status_pages.updates.corrections import correct_update
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from tests.accounts.conftest import make_api_client, sign_in

@@ -9,14 +9,14 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists.lifecycle import create_checklist
-from apps.communications.events import NOTICE_DELIVERED, NOTICE_FAILED
-from apps.communications.updates.lifecycle import post_update
 from apps.dashboard.feed import LISTED_RUN_KINDS, REDUNDANT_KINDS
 from apps.dashboard.situation import Situation
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.incidents.page.sentences import SENTENCES
+from apps.notifications.events import NOTICE_DELIVERED, NOTICE_FAILED
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.accounts.conftest import sign_in

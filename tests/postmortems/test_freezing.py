@@ -10,8 +10,6 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people.erasure import erase
 from apps.checklists.lifecycle import create_checklist, set_item_result
-from apps.communications.updates import lifecycle as updates
-from apps.communications.updates.posting import apply_correction
 from apps.core.exceptions import ApplicationError
 from apps.deployments import archiving, renaming
 from apps.detection.models import IncidentDetection
@@ -22,6 +20,8 @@ from apps.postmortems import follow_ups, lifecycle, staleness
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown
 from apps.postmortems.models import Postmortem, ReviewSnapshot
 from apps.postmortems.public_version import SECTIONS, render_public_document
+from apps.status_pages.updates import lifecycle as updates
+from apps.status_pages.updates.posting import apply_correction
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.accounts.factories import PersonFactory

@@ -13,12 +13,12 @@ from django.db import DatabaseError, transaction
 from markdown_it import MarkdownIt
 
 from apps.checklists import lifecycle as checklists
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import corrections, notes, terms
 from apps.incidents.commitments import list_open_follow_ups
+from apps.notifications import delivery
+from apps.notifications.models import Notification
 from apps.postmortems import draft, evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
 from apps.postmortems.html_as_text import escape_html

@@ -14,11 +14,11 @@ from django.test import Client
 
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery
 from apps.core.clock import database_now
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.commitments import list_follow_ups
+from apps.notifications import delivery
+from apps.notifications.models import Notification
 from apps.postmortems import follow_ups, lifecycle, tracked_tasks
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory

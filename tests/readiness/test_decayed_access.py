@@ -4,9 +4,9 @@ from datetime import timedelta
 
 from django.db.models import F
 
-from apps.communications.models import Notification
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.providers.models import Connection
 from apps.readiness import checking
 from apps.readiness.notifications import dispatch
@@ -49,7 +49,7 @@ def run_scheduled_check(client, *, minutes_later):
 def test_lost_permission_is_reported_before_the_incident(
     transactional_db, provider_simulators, fast_engine, monkeypatch
 ):
-    monkeypatch.setattr("apps.communications.notifications.personal_messages.is_email_configured", lambda: True)
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
     organisation = OrganisationFactory()
     admin, approver, _ = (
         make_api_client(PersonFactory(organisation=organisation, roles=roles))

@@ -12,7 +12,7 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.communications.notifications import dispatcher
+from apps.communications import dispatcher
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident

@@ -10,8 +10,8 @@ import pytest
 from django.utils import timezone
 
 from apps.approvals.requests.reminders import remind
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery
+from apps.notifications import delivery
+from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.planning.formatting import list_exit_options

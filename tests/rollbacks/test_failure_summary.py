@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.communications.notifications.run_messages import build_stopped_message
+from apps.communications.runs.run_messages import build_stopped_message
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback

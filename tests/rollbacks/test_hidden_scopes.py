@@ -12,7 +12,7 @@ from apps.accounts.permission_codes import CHECK_OFF_ITEMS
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.accounts.visibility import get_visibility
 from apps.checklists.models import Item
-from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.core.exceptions import ForbiddenError
 from apps.incidents import corrections, merging
 from apps.incidents import lifecycle as incidents

@@ -8,10 +8,12 @@ from typing import Any
 from django.core import mail
 from django.utils import timezone
 
-from apps.communications.models import ChatGroup, Notification
-from apps.communications.notifications import delivery, run_notifications, stopped_runs
+from apps.chat.models import ChatGroup
+from apps.communications.runs import run_notifications, stopped_runs
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
+from apps.notifications import delivery
+from apps.notifications.models import Notification
 from apps.rollbacks.interventions import requests
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory

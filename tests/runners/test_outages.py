@@ -9,8 +9,8 @@ from django.db.models import F
 from django.test import Client
 
 from apps.accounts.models import Person
-from apps.communications.models import Notification
-from apps.communications.notifications.runner_outages import report_outages
+from apps.communications.runner_outages import report_outages
+from apps.notifications.models import Notification
 from apps.providers import events
 from apps.providers.models import Runner
 from apps.providers.runners import lifecycle, outages
@@ -23,7 +23,7 @@ from tests.runners.records import create_enrolled_runner, create_script_connecti
 
 @pytest.fixture
 def admin(db: None, monkeypatch: pytest.MonkeyPatch) -> Person:
-    monkeypatch.setattr("apps.communications.notifications.personal_messages.is_email_configured", lambda: True)
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
     return PersonFactory(roles=["admin"])
 
 

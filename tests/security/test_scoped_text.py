@@ -12,14 +12,14 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import ALL_PERMISSIONS, SEE
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import filter_visible_to
-from apps.communications.models import Notification
-from apps.communications.notifications.approval_notifications import notify_approvers
-from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.people.messages import REDACTED_TEXT
+from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.deployments import lifecycle as services
 from apps.deployments.models import Environment
 from apps.incidents import scope
+from apps.notifications.models import Notification
+from apps.notifications.outbox import enqueue
+from apps.notifications.people.messages import REDACTED_TEXT
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM

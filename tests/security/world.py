@@ -33,13 +33,7 @@ from apps.accounts.roles import directory_groups
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
-from apps.communications.maintenance.publishing import Announcement, publish
-from apps.communications.models import ChatAccount, Component, Device, Notification, PendingUpdate, Subscription
-from apps.communications.notifications.routes import create_route
-from apps.communications.paging.lifecycle import PageCause, build_page
-from apps.communications.status_page import shared_links
-from apps.communications.updates import approval
-from apps.communications.updates.lifecycle import post_update
+from apps.communications.incidents.routes import create_route
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
 from apps.deployments import lifecycle as deployments
@@ -54,6 +48,8 @@ from apps.drills.models import Calendar, Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents import notes, scope
 from apps.incidents.models import Incident
+from apps.notifications.models import ChatAccount, Device, Notification
+from apps.paging.lifecycle import PageCause, build_page
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.document_import import create_from_upload
 from apps.playbooks.models import Playbook, Revision
@@ -63,6 +59,11 @@ from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.status_pages.maintenance.publishing import Announcement, publish
+from apps.status_pages.models import Component, PendingUpdate, Subscription
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.updates import approval
+from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.webhooks import lifecycle as webhooks
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory

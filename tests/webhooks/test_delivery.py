@@ -8,11 +8,11 @@ import pytest
 from django.db import transaction
 from django.utils import timezone
 
-from apps.communications.models import Notification
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.core.task_isolation import start_thread
 from apps.incidents import events as incident_events
 from apps.incidents import lifecycle as incidents
+from apps.notifications.models import Notification
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.webhooks import lifecycle, outbox, sending, worker

@@ -12,7 +12,7 @@ from apps.accounts.models import IdempotentResponse
 from apps.accounts.people.erasure import erase
 from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
 from apps.accounts.sessions import reclaim_account
-from apps.communications.models import Notification
+from apps.notifications.models import Notification
 from apps.providers.connections import key_rotation
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

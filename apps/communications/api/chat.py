@@ -10,17 +10,18 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
+from apps.chat import accounts, role_mentions
 from apps.communications.api.schemas import (
     ChatAccountResponse,
     ChatGroupsResponse,
     ExternalIncidentResponse,
     MentionPolicyResponse,
 )
-from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
-from apps.communications.models import ChatAccount
-from apps.communications.outbox import outbox
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Severity
+from apps.notifications import outbox
+from apps.notifications.models import ChatAccount
+from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
 
 router = Router(tags=["communications"])

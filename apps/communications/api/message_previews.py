@@ -8,7 +8,7 @@ from ninja import Field, Router
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.communications.notifications.template_preview import TemplateRenderer
+from apps.communications.template_preview import TemplateRenderer
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import permissions
 from apps.playbooks.definition.guidance import Message

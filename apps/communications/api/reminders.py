@@ -11,7 +11,7 @@ from ninja import Field, Router, Status
 from apps.accounts import rest_api
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import reminders
-from apps.communications.notifications.approval_notifications import describe_reminder_channels
+from apps.communications.approvals.approval_notifications import describe_reminder_channels
 
 router = Router(tags=["approvals"])
 

@@ -12,13 +12,14 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.visibility import filter_by_visibility, filter_visible_to, get_internal_visibility
 from apps.communications.api.schemas import NotificationChannelResponse, NotificationResponse, NotificationRuleResponse
-from apps.communications.models import Notification, Route, RouteTiming
-from apps.communications.notifications import routes
-from apps.communications.notifications.channels import get_channel_inventory
+from apps.communications.channels import get_channel_inventory
+from apps.communications.incidents import routes
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Client
+from apps.notifications.models import Notification
 from apps.providers.models import Connection
+from apps.status_pages.models import Route, RouteTiming
 from apps.timeline.models import Visibility
 
 router = Router(tags=["communications"])

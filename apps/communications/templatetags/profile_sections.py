@@ -2,8 +2,8 @@
 
 from django import template
 
-from apps.communications.chat import accounts
-from apps.communications.notifications import reachability
+from apps.chat import accounts
+from apps.communications.approvals import reachability
 
 register = template.Library()
 register.simple_tag(reachability.get_person_context, name="get_notification_channels")

@@ -3,7 +3,7 @@
 from django import template
 
 from apps.accounts.models import Organisation
-from apps.communications.notifications.template_preview import TemplateRenderer
+from apps.communications.template_preview import TemplateRenderer
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor.message_preview import MessagePreview

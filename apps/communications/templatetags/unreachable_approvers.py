@@ -6,7 +6,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.communications.notifications.reachability import UnreachableApprovers, find_unreachable_approvers
+from apps.communications.approvals.reachability import UnreachableApprovers, find_unreachable_approvers
 
 register = template.Library()
 

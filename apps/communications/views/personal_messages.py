@@ -20,13 +20,13 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.sessions import describe_user_agent
 from apps.approvals.views.approval_requests import get_approval_request
-from apps.communications.models import Device, Notification, PersonalChannel
-from apps.communications.notifications import reachability
-from apps.communications.notifications.sample_message import send_test_notification
-from apps.communications.people import devices, preferences
-from apps.communications.people import messages as personal_notices
+from apps.communications.approvals import reachability
+from apps.communications.sample_message import send_test_notification
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
+from apps.notifications.models import Device, Notification, PersonalChannel
+from apps.notifications.people import devices, preferences
+from apps.notifications.people import messages as personal_notices
 
 CHANNEL_CHOICES = [
     (PersonalChannel.MAIL.value, "Email"),

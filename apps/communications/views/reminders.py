@@ -13,8 +13,8 @@ from apps.accounts.requests import Request
 from apps.approvals.requests import reminders
 from apps.approvals.views.approval_requests import get_approval_request
 from apps.approvals.views.forms import ReminderForm
-from apps.communications.notifications.approval_notifications import describe_reminder_channels
-from apps.communications.notifications.reachability import find_unreachable_approvers
+from apps.communications.approvals.approval_notifications import describe_reminder_channels
+from apps.communications.approvals.reachability import find_unreachable_approvers
 
 
 @require_POST

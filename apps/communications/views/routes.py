@@ -14,21 +14,23 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_by_visibility, filter_visible_to
-from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
-from apps.communications.models import Notification, Route, Update
-from apps.communications.notifications import routes as notification_routes
-from apps.communications.notifications.channels import Channel, get_channel_inventory
-from apps.communications.outbox import outbox
-from apps.communications.outbox.route_matching import list_eligible_routes
-from apps.communications.permissions import may_post_update
-from apps.communications.subscribers import mailing
+from apps.chat import accounts, role_mentions
+from apps.communications.channels import Channel, get_channel_inventory
+from apps.communications.incidents import routes as notification_routes
 from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, ExternalIncidentForm, RouteForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.notifications import outbox
+from apps.notifications.models import Notification
+from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
+from apps.status_pages.models import Route, Update
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.route_matching import list_eligible_routes
+from apps.status_pages.subscribers import mailing
 
 MAX_LISTED_NOTIFICATIONS = 100
 ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__name")

@@ -17,9 +17,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications.models import Update
-from apps.communications.notifications import dispatcher
-from apps.communications.updates import lifecycle as updates
+from apps.communications import dispatcher
 from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import replay_group, replay_rollback
@@ -38,6 +36,8 @@ from apps.providers.simulation import Simulators
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
+from apps.status_pages.models import Update
+from apps.status_pages.updates import lifecycle as updates
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Visibility
 

@@ -10,10 +10,10 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import can_see
-from apps.communications.notifications.direct_messages import post_and_mention
-from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
+from apps.communications.direct_messages import post_and_mention
 from apps.deployments.models import EnvironmentConnection
 from apps.drills.models import Drill, DrillSchedule, Outcome
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 
 
 def notify_of_result(schedule: DrillSchedule, drill: Drill) -> None:

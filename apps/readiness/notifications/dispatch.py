@@ -14,13 +14,13 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.scopes import get_scope
-from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
-from apps.communications.outbox.outbox import enqueue
 from apps.core.clock import database_now
 from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
+from apps.notifications.outbox import enqueue
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers.models import Connection
 from apps.readiness.notifications.messages import Change, build_message
 from apps.readiness.notifications.models import NotifiedCause, Problem

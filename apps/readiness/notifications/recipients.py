@@ -9,10 +9,10 @@ from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import get_internal_visibility
-from apps.communications.chat.live_messages import is_internal_chat
-from apps.communications.notifications.dispatcher import CHAT_ROLE
-from apps.communications.notifications.failed_verifications import list_authors
-from apps.communications.notifications.runner_outages import list_administrators
+from apps.chat.live_messages import is_internal_chat
+from apps.communications.dispatcher import CHAT_ROLE
+from apps.communications.releases.failed_verifications import list_authors
+from apps.communications.runner_outages import list_administrators
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers.models import Connection
 from apps.providers.runners.outages import get_runners_in_use

@@ -12,8 +12,8 @@ from apps.accounts.people import erasure, invitations, invite_links
 from apps.accounts.roles import directory_groups
 from apps.approvals.models import Vote
 from apps.approvals.requests.lifecycle import request_approval
-from apps.communications.models import Notification
 from apps.core.exceptions import NotFoundError
+from apps.notifications.models import Notification
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

@@ -7,13 +7,13 @@ from django.db import DatabaseError, transaction
 
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
-from apps.communications.models import Update
-from apps.communications.notifications.routes import create_route
-from apps.communications.subscribers.mailing import email_subscribers
-from apps.communications.updates.lifecycle import post_update
+from apps.communications.incidents.routes import create_route
 from apps.core.email_layout import EmailBlock, split_blocks
 from apps.core.exceptions import InvalidInputError
 from apps.providers.adapters.resend.provider import Resend
+from apps.status_pages.models import Update
+from apps.status_pages.subscribers.mailing import email_subscribers
+from apps.status_pages.updates.lifecycle import post_update
 from tests.communications import workspace
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.support.subscribing import (

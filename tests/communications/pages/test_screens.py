@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from apps.communications.status_page import public_page
-from apps.communications.updates.lifecycle import post_update
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
+from apps.status_pages.status_page import public_page
+from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.communications.support.templates import CONTENT, EDITOR_URL, author, published
 from tests.incidents.factories import IncidentFactory

@@ -5,10 +5,10 @@ from __future__ import annotations
 from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE
-from apps.communications.models import StatusPage
-from apps.communications.status_page import public_page
-from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
+from apps.status_pages.models import StatusPage
+from apps.status_pages.status_page import public_page
+from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.communications.support.public import amy, open_status_page
 from tests.communications.support.subscribing import mail

@@ -6,7 +6,8 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.communications.models import Notification, Page
+from apps.notifications.models import Notification
+from apps.paging.models import Page
 from tests.accounts.support.scim import deprovision
 from tests.communications.support.paging import get_link_path, list_paged_addresses, run_workers, skip_minutes
 from tests.communications.workspace import MIA
@@ -91,7 +92,7 @@ def test_unlinked_slack_user_cannot_acknowledge(team, chat, slack):
 
 def test_first_responder_to_acknowledge_is_kept(team, stella, browser_for, api_client_for):
     page = team.page()
-    path = reverse("communications:acknowledge_page", args=[page.pk])
+    path = reverse("paging:acknowledge_page", args=[page.pk])
     assert browser_for(stella).post(path).status_code == 403
     assert browser_for(team.manager).post(path).status_code == 302
     api = api_client_for(team.primary)

@@ -5,17 +5,18 @@ from importlib import import_module
 import pytest
 from django.db import connection
 
-from apps.communications.events import NOTICE_FAILED
-from apps.communications.models import Notification, Page
-from apps.communications.notifications.delivery import MAX_ATTEMPTS
-from apps.communications.notifications.external_pagers import enqueue_trigger, queue_state_changes
-from apps.communications.outbox.outbox import enqueue
-from apps.communications.paging import lifecycle
-from apps.communications.paging.pager_polling import poll_pagers
 from apps.incidents import lifecycle as incidents
 from apps.incidents.corrections import correct
 from apps.incidents.merging import merge
 from apps.incidents.scope_changes import move
+from apps.notifications.delivery import MAX_ATTEMPTS
+from apps.notifications.events import NOTICE_FAILED
+from apps.notifications.models import Notification
+from apps.notifications.outbox import enqueue
+from apps.paging import lifecycle
+from apps.paging.external_pagers import enqueue_trigger, queue_state_changes
+from apps.paging.models import Page
+from apps.paging.pager_polling import poll_pagers
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config

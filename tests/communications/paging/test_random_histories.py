@@ -12,14 +12,15 @@ import pytest
 from django.core import mail
 from django.db import connection
 
-from apps.communications.models import Notification, Page
-from apps.communications.paging import lifecycle
 from apps.core.exceptions import ApplicationError
 from apps.detection.models import Alert
 from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import move
+from apps.notifications.models import Notification
+from apps.paging import lifecycle
+from apps.paging.models import Page
 from tests.communications.support.paging import (
     WORKER_TASKS,
     list_page_events,

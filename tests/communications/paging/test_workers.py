@@ -9,15 +9,16 @@ from django.core import mail
 from django.db import connection, transaction
 from django.db.models import Min
 
-from apps.communications.models import Notification, Page, PersonalChannel
-from apps.communications.notifications import delivery
-from apps.communications.paging import alert_paging, lifecycle, moves
-from apps.communications.people.messages import enqueue_for_person
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert
 from apps.incidents.merging import merge
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import move
+from apps.notifications import delivery
+from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.people.messages import enqueue_for_person
+from apps.paging import alert_paging, lifecycle, moves
+from apps.paging.models import Page
 from tests.communications.support.paging import list_paged_addresses, run_workers
 from tests.incidents.factories import IncidentFactory
 

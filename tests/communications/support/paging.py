@@ -13,10 +13,11 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.on_call.rotations import set_rotation
-from apps.communications.models import Notification, Page
-from apps.communications.notifications import delivery, external_pagers
-from apps.communications.paging import alert_paging, lifecycle, moves
 from apps.deployments.models import Environment
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.paging import alert_paging, external_pagers, lifecycle, moves
+from apps.paging.models import Page
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

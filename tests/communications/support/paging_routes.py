@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.models import Notification
-from apps.communications.notifications import delivery
-from apps.communications.notifications.routes import create_route
+from apps.communications.incidents.routes import create_route
+from apps.notifications import delivery
+from apps.notifications.models import Notification
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 

@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.status_page import public_page
 from apps.health.models import ProbeRound
+from apps.status_pages.status_page import public_page
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
 

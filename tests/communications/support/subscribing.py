@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from apps.communications.notifications import delivery
-from apps.communications.status_page import public_page
-from apps.communications.subscribers import subscriptions
+from apps.notifications import delivery
+from apps.status_pages.status_page import public_page
+from apps.status_pages.subscribers import subscriptions
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment

@@ -9,11 +9,11 @@ import pytest
 from django.db.models import F
 from django.utils import timezone
 
-from apps.communications.models import Notification
-from apps.communications.paging import alert_paging
 from apps.deployments.models import EnvironmentConnection
 from apps.detection import alert_incidents
 from apps.detection.models import Alert
+from apps.notifications.models import Notification
+from apps.paging import alert_paging
 from apps.providers.models import Connection
 from tests.detection.support.alerts import SECRET
 from tests.detection.support.large_alert_groups import send

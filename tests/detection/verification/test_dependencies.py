@@ -2,10 +2,10 @@
 
 import pytest
 
-from apps.communications.models import Notification
 from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation
 from apps.health.window import MINUTE
+from apps.notifications.models import Notification
 from apps.releases import dependencies
 from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility

@@ -5,13 +5,13 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.models import Component, Maintenance
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents import scope, scope_changes
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_unfit
 from apps.releases.verification import interference
+from apps.status_pages.models import Component, Maintenance
 from rollback_portal.clock_jumps import reschedule_after_jump
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory

@@ -9,10 +9,10 @@ from django.utils import timezone
 
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approvals
-from apps.communications.models import Notification
 from apps.deployments.models import Deployment
 from apps.drills.models import Drill
 from apps.drills.unattended import results, schedules, starting
+from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows

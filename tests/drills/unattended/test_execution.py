@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.models import Notification, Update
-from apps.communications.notifications import dispatcher, run_notifications, stopped_runs
+from apps.communications import dispatcher
+from apps.communications.runs import run_notifications, stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes import lifecycle as freezes
@@ -17,11 +17,13 @@ from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule
 from apps.drills.unattended import results, schedules, starting
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
 from tests.drills.unattended.conftest import PLAYBOOK
 from tests.incidents.factories import record_probe_round

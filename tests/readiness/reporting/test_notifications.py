@@ -8,9 +8,9 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.communications.models import Notification
-from apps.communications.notifications import routes
+from apps.communications.incidents import routes
 from apps.deployments import archiving
+from apps.notifications.models import Notification
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
 from apps.readiness import events
@@ -34,7 +34,7 @@ UNREACHABLE_REGISTRY = build_failure(CheckName.IMAGES, ReadinessState.UNKNOWN, "
 
 @pytest.fixture(autouse=True)
 def _configure_email(monkeypatch, ada):
-    monkeypatch.setattr("apps.communications.notifications.personal_messages.is_email_configured", lambda: True)
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
 
 
 def notify():

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from apps.approvals.events import GRANTED
-from apps.communications.notifications import dispatcher
+from apps.communications import dispatcher
 from apps.rollbacks import wake
 from rollback_portal.instance.data_dir import ROOT
 from tests.rollbacks.conftest import ONLY_HOSTING

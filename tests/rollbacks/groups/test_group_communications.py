@@ -13,11 +13,11 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
-from apps.communications.chat import buttons, group_progress, live_messages, votes
-from apps.communications.models import LiveMessageKind, Notification
-from apps.communications.notifications import dispatcher, group_notifications, run_notifications, stopped_runs
-from apps.communications.notifications.approval_messages import ApprovalMessage
-from apps.communications.updates.milestones import list_milestones
+from apps.chat import buttons, group_progress, live_messages, votes
+from apps.chat.models import LiveMessageKind
+from apps.communications import dispatcher
+from apps.communications.approvals.approval_messages import ApprovalMessage
+from apps.communications.runs import group_notifications, run_notifications, stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.metrics import aggregation
@@ -25,10 +25,12 @@ from apps.metrics.definitions import LOSS_RATE, SUCCESS_RATE, TIME_TO_DECISION, 
 from apps.metrics.segregation_of_duties import report
 from apps.metrics.segregation_of_duties.schemas import AuditedChangeResponse
 from apps.metrics.selection import Selection
+from apps.notifications.models import Notification
 from apps.postmortems import draft, timeline_selection
 from apps.providers.models import Connection
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.metrics import PortalCollector
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message

@@ -9,10 +9,11 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.roles import changes as role_changes
-from apps.communications.chat.live_messages import build_card
-from apps.communications.models import LiveMessageKind, Notification
-from apps.communications.notifications.approval_notifications import notify_approvers
+from apps.chat.live_messages import build_card
+from apps.chat.models import LiveMessageKind
+from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
+from apps.notifications.models import Notification
 from apps.postmortems.draft import build_initial_content
 from apps.providers.adapters.github.provider import GitHub
 from apps.releases.tracking import host_polling

@@ -5,7 +5,7 @@ from datetime import timedelta
 from django.db.models import F
 
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
 from apps.detection import watches
 from apps.detection.models import Proposal

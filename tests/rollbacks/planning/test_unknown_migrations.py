@@ -6,7 +6,7 @@ import pytest
 from django.urls import reverse
 
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.communications.notifications.approval_messages import ApprovalMessage
+from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.planning.plan_types import load_plan

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from apps.checklists.models import Checklist
-from apps.communications.models import Notification
-from apps.communications.notifications import follow_up_alerts
+from apps.communications.runs import follow_up_alerts
 from apps.core.clock import database_now
 from apps.incidents import lifecycle
+from apps.notifications.models import Notification
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.verification import follow_up_checks

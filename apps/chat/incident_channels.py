@@ -1,0 +1,323 @@
+"""Creates a chat channel per incident and routes the incident's messages to it.
+
+The incident's thread in the connection's channel always exists. It is the fallback until the channel is ready, if the
+channel cannot be created, and for any message that would not reach its readers there.
+
+Creation: claim (transaction) → create (no transaction) → save (only while the lease is held).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import NamedTuple
+from uuid import UUID, uuid4
+
+from django.db import transaction
+from django.db.models import Exists, F, Q, QuerySet
+from django.db.models.functions import Now
+from django.utils.text import slugify
+
+from apps.chat import accounts, events, live_messages
+from apps.chat.models import IncidentChannel, LiveMessageKind
+from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_queue
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.models import Incident
+from apps.notifications.formats import get_chat_provider
+from apps.notifications.models import Notification
+from apps.notifications.outbox import THREAD_ROOT_PREFIX, enqueue
+from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.providers.connections import credentials
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.models import Connection
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat_channels import NAME_TAKEN, SupportsChannels
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ObservedState, Outcome, OutcomeKind
+
+LEASE_DURATION = timedelta(seconds=90)
+TIMEOUT_SECONDS = 10.0
+BACKOFF_SECONDS = (2, 5, 15, 30, 60)
+MAX_ATTEMPTS = 8
+MAX_NAME_CONFLICTS = 4
+MAX_BASE_NAME_LENGTH = 60
+CHANNEL_CARD_PREFIX = "channel:"  # `reason` prefix of the first message in a channel
+
+
+@dataclass(frozen=True)
+class ChatLink:
+    label: str
+    url: str
+
+
+def get_chat_link(incident: Incident) -> ChatLink | None:
+    """Return the link to the incident's channel or else its thread, or None if it has neither yet.
+
+    An incident can be moved to another environment, so use only its current environment's chats, if it has any.
+    """
+    environment_chats = EnvironmentConnection.objects.filter(environment=incident.environment_id, role=CHAT_ROLE)
+    is_in_current_chat = Q(connection__in=environment_chats.values("connection")) | ~Exists(environment_chats)
+    channels = IncidentChannel.objects.filter(is_in_current_chat, incident=incident).exclude(url="")
+    channel = channels.annotate(connection_name=F("connection__name")).first()
+    if channel:
+        return ChatLink(f"#{channel.name} in {channel.connection_name}", channel.url)
+
+    thread_roots = Notification.objects.filter(incident=incident, reason=f"{THREAD_ROOT_PREFIX}{incident.pk}")
+    linkable_roots = thread_roots.filter(is_in_current_chat).exclude(external_url="").order_by("created_at")
+    root = linkable_roots.values("external_url", "connection__name").first()
+    if root is None:
+        return None
+    return ChatLink(f"Thread in {root['connection__name']}", root["external_url"])
+
+
+def request_channel(connection: Connection, incident: Incident) -> None:
+    """Queue the creation of the incident's channel, if the connection is configured for it. Idempotent."""
+    provider = get_chat_provider(connection)
+    if isinstance(provider, SupportsChannels) and provider.has_incident_channels(connection.settings):
+        name = slugify(f"{incident.reference} {incident.title}")[:MAX_BASE_NAME_LENGTH].rstrip("-_")
+        IncidentChannel.objects.get_or_create(
+            organisation_id=incident.organisation_id,
+            incident=incident,
+            connection=connection,
+            defaults={"base_name": name, "next_attempt_at": database_now()},
+        )
+
+
+def get_due_channels() -> QuerySet[IncidentChannel]:
+    return IncidentChannel.objects.filter(next_attempt_at__lte=Now())
+
+
+@periodic_task("create incident channels", interval_seconds=2, due=[get_due_channels])
+def create_due_channels() -> int:
+    """Make one attempt for each channel that is due. Return the number of attempts. Idempotent."""
+    return sum(process_queue(get_due_channels().order_by("next_attempt_at"), _create_channel, lease=LEASE_DURATION))
+
+
+def _create_channel(channel_id: UUID) -> bool:
+    """Attempt to create the channel. Return False if it is no longer due or another worker has it."""
+    claim = _claim(channel_id)
+    if claim is None:
+        return False
+    _attempt_creation(claim.channel, claim.may_exist)
+    return True
+
+
+def route_notification(notification: Notification, mentions: Sequence[str], attempt: AttemptContext) -> bool:
+    """Redirect an unsent thread reply to the incident's own channel, inviting those it mentions. True if redirected.
+
+    Call it only if no earlier attempt can have posted the message. It stays in the thread if it is for an external
+    audience, or if it mentions anyone who could not be invited and would therefore not be notified.
+    """
+    connection = notification.required_connection
+    is_external = notification.route is not None and notification.route.audience != Visibility.INTERNAL
+    # The incident's thread is in the connection's default channel.
+    is_reply = notification.channel == _get_default_channel(connection) and not is_thread_root(notification)
+    if is_external or not is_reply:
+        return False
+    channel = _get_open_channels(notification).first()
+    provider = get_chat_provider(connection)
+    if channel is None or not isinstance(provider, SupportsChannels):
+        return False
+
+    invitation = provider.invite_members(credentials.load_config(connection), channel.reference, mentions, attempt)
+    if invitation.kind is not OutcomeKind.SUCCEEDED:
+        return False
+    return _move(notification, channel.reference, attempt)
+
+
+def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
+    """Redirect a message that the incident's own channel rejected to the incident's thread. True if redirected."""
+    # The channel's opening message only repeats the card that starts the thread.
+    is_opening_message = notification.reason.startswith(CHANNEL_CARD_PREFIX)
+    if is_opening_message or not is_in_channel(notification):
+        return False
+    return _move(notification, _get_default_channel(notification.required_connection), attempt)
+
+
+def is_in_channel(notification: Notification) -> bool:
+    """Return whether the message is addressed to its incident's own channel."""
+    return _get_open_channels(notification).filter(reference=notification.channel).exists()
+
+
+def is_thread_root(notification: Notification) -> bool:
+    return notification.reason.startswith(THREAD_ROOT_PREFIX)
+
+
+def _get_open_channels(notification: Notification) -> QuerySet[IncidentChannel]:
+    channels = IncidentChannel.objects.filter(incident=notification.incident_id, connection=notification.connection)
+    return channels.exclude(reference="") if notification.incident_id else channels.none()
+
+
+def _get_default_channel(connection: Connection) -> str:
+    return str(connection.settings.get("channel") or "")
+
+
+def _move(notification: Notification, channel: str, attempt: AttemptContext) -> bool:
+    """Save the message's new channel before posting, so that a retry looks for it there. False if the lease is lost."""
+    holds_lease = attempt.permit()  # renews this worker's exclusive claim on the notification
+    if not holds_lease:
+        return False
+    notification.channel = channel
+    notification.save(update_fields=["channel"])
+    return True
+
+
+class ChannelClaim(NamedTuple):
+    """A leased channel, and whether an earlier request may already have created it."""
+
+    channel: IncidentChannel
+    may_exist: bool
+
+
+@transaction.atomic
+def _claim(channel_id: UUID) -> ChannelClaim | None:
+    """Lease the task of creating this channel. Return None if it is no longer due or another worker has locked it."""
+    now = database_now()
+    due = get_due_channels().select_for_update(skip_locked=True, of=("self",))
+    channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
+    if channel is None:
+        return None
+    claim = ChannelClaim(channel, may_exist=channel.may_exist)  # whether an earlier attempt may have created it
+    channel.may_exist = True  # saved before the request, in case this worker dies after sending it
+    channel.attempts += 1
+    channel.next_attempt_at = now + LEASE_DURATION
+    channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
+    return claim
+
+
+def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
+    """Create the incident's chat channel, invite the incident commander and save the result.
+
+    `may_exist` means that an earlier request got no response, so it may already have created the channel.
+    """
+    provider = get_chat_provider(channel.connection)
+    assert isinstance(provider, SupportsChannels)
+    try:
+        config = credentials.load_config(channel.connection)
+    except (DecryptionError, EncryptionKeysError) as error:
+        _save_failure(channel, Outcome(OutcomeKind.NOT_SENT, str(error)), may_exist)
+        return
+    attempt = AttemptContext(
+        idempotency_key=str(channel.pk),
+        attempt_id=str(uuid4()),
+        marker=str(channel.pk),
+        reason=channel.name,
+        deadline_seconds=TIMEOUT_SECONDS,
+    )
+    outcome = provider.create_channel(config, channel.name, attempt)
+    if may_exist and outcome.evidence.get("error") == NAME_TAKEN:
+        # Our own earlier request may have taken the name, which counts as success.
+        outcome = _reconcile(provider, config, channel, outcome)
+    if outcome.kind is not OutcomeKind.SUCCEEDED:
+        _save_failure(channel, outcome, may_exist)
+        return
+    external_id = str(outcome.evidence.get("channel") or "")
+    if not external_id:
+        _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
+        return
+
+    note = _invite_commander(provider, config, channel, external_id, attempt)
+    _save_success(channel, external_id, provider.get_channel_url(config, external_id), note)
+
+
+def _invite_commander(
+    provider: SupportsChannels,
+    config: ConnectionConfig,
+    channel: IncidentChannel,
+    external_id: str,
+    attempt: AttemptContext,
+) -> str:
+    """Invite the incident commander, if any, to the channel. Return an error message, or "" on success."""
+    commander_id = channel.incident.commander_id
+    invitee_ids = [commander_id] if commander_id else []
+    members = accounts.get_linked_accounts(channel.connection, invitee_ids)
+    invitation = provider.invite_members(config, external_id, list(members.values()), attempt)
+    if invitation.kind is OutcomeKind.SUCCEEDED:
+        return ""
+    return f"Could not invite the commander: {invitation.message}"
+
+
+def _reconcile(
+    provider: SupportsChannels, config: ConnectionConfig, channel: IncidentChannel, name_taken: Outcome
+) -> Outcome:
+    """After a "name taken" error, check whether an earlier request of ours created the channel but got no response.
+
+    Return success if so, `name_taken` if someone else created it, and an ambiguous outcome if that is unknown.
+    """
+    observation = provider.find_created_channel(config, channel.name)
+    if observation.state is ObservedState.DESIRED:  # we created it, and `readings` holds its details
+        return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=dict(observation.readings))
+    if observation.state is ObservedState.OTHER:  # the channel is not ours
+        return name_taken
+    return Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
+
+
+def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
+    """Match the row only while the lease is held. Every claim increments `attempts`, the fencing token."""
+    return IncidentChannel.objects.filter(pk=channel.pk, attempts=channel.attempts)
+
+
+@transaction.atomic
+def _save_success(channel: IncidentChannel, reference: str, url: str, note: str) -> None:
+    """Store the created channel, record it on the timeline and queue its first message.
+
+    `reference` is the provider's ID for the channel. `note` is appended to the timeline entry.
+    """
+    updated_count = _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None)
+    if not updated_count:  # the lease was lost
+        return
+
+    incident = channel.incident
+    connection = channel.connection
+    event_suffix = ""
+    if channel.name_conflicts:
+        event_suffix += f" The name #{channel.base_name} was already taken."
+    if note:
+        event_suffix += f" {note}"
+    details = {"channel": channel.name, "connection": connection.name, "note": event_suffix}
+    event = record_event(events.CHAT_CHANNEL_CREATED, channel, details, by=SYSTEM, incident=incident)
+    enqueue(
+        connection,
+        f"{incident.reference} {incident.severity} {incident.title}",
+        reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",  # the deduplication key
+        scopes=(),
+        live_kind=LiveMessageKind.INCIDENT,
+        incident=incident,
+        channel=reference,
+    )
+    live_messages.schedule_refresh(event)  # so that the incident's existing chat messages link to the new channel
+
+
+@transaction.atomic
+def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -> None:
+    """Handle a failure to create the channel: try another name, schedule a retry, or give up and record why.
+
+    `may_exist` means that one of our requests may have created the channel without confirmation.
+    """
+    leased_row = _get_claim(channel)  # a queryset that is empty once the lease is lost
+    now = database_now()
+    is_name_taken = outcome.evidence.get("error") == NAME_TAKEN
+    if is_name_taken and channel.name_conflicts < MAX_NAME_CONFLICTS:
+        # The channel's name is derived from `name_conflicts`, so the next attempt uses a new one.
+        leased_row.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
+        return
+
+    if is_name_taken:  # no alternative names are left, and this one belongs to someone else's channel
+        may_exist = False
+    elif outcome.kind is OutcomeKind.AMBIGUOUS:  # this request may have created it
+        may_exist = True
+
+    should_retry = outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS
+    if should_retry:
+        backoff_index = min(channel.attempts, len(BACKOFF_SECONDS)) - 1
+        delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
+        leased_row.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))
+        return
+
+    updated_count = leased_row.update(may_exist=may_exist, next_attempt_at=None)
+    if updated_count:
+        details = {"channel": channel.name, "connection": channel.connection.name, "reason": outcome.message}
+        record_event(events.CHAT_CHANNEL_FAILED, channel, details, by=SYSTEM, incident=channel.incident)

@@ -1,0 +1,11 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.accounts.sessions import register_credential_revoker
+from apps.chat import interactions, role_mentions
+from apps.chat.accounts import unlink_all_accounts
+from apps.providers.connections.webhooks import hook_received
+from apps.rollbacks.planning import approved_plan
+
+approved_plan.register_mention_resolver(role_mentions.resolve_step_mentions)  # resolves “@role” in run messages
+register_credential_revoker(unlink_all_accounts)
+hook_received.connect(interactions.handle_webhook)

@@ -1,0 +1,227 @@
+"""Queues approval requests and their reminders for chats and approvers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import Q
+
+from apps.accounts.models import Person
+from apps.accounts.on_call import schedule
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import FULL_VISIBILITY, get_visibility
+from apps.approvals import events
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.reminders import format_slot_roles
+from apps.approvals.rules.slots import join_names
+from apps.approvals.states import ApprovalState
+from apps.approvals.voters.voters import list_open_slots
+from apps.chat.buttons import get_request_url
+from apps.chat.group_progress import get_channel_visibility, list_decided_together
+from apps.chat.models import LiveMessageKind
+from apps.communications.approvals import approval_messages
+from apps.communications.approvals.reachability import get_pending_approvers, list_notifications
+from apps.communications.channels import format_channel_name
+from apps.communications.direct_messages import post_and_mention
+from apps.notifications.outbox import RelatedObjects, enqueue
+from apps.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.notifications.scoped_channels import (
+    CHAT_ROLE,
+    list_connections,
+    list_run_connections,
+)
+from apps.providers.models import Connection
+from apps.timeline.models import Event
+
+MAX_NAMES_LISTED = 5  # above this, show a count
+
+
+@transaction.atomic
+def notify_approvers(approval_request: ApprovalRequest) -> int:
+    """Announce an approval request in the environments' chats and to each approver. Return the number queued."""
+    if approval_request.state != ApprovalState.OPEN:
+        return 0
+    # Requests that are approved together share a `joint_id`, and so one deduplication key and one announcement.
+    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
+    if approval_request.joint_id and _was_sent(approval_request, reason):
+        return 0
+
+    incident = approval_request.incident
+    requests = list_decided_together(approval_request)
+    chats = _list_request_chats(requests)
+    requests_by_approver = approval_messages.assign_approvers(requests)
+    if approval_request.awaits_assistant_owner:  # an AI assistant made it, and its user must confirm or start it
+        requests_by_approver[approval_request.requester] = approval_request
+    approvers = requests_by_approver.keys()
+    channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
+    can_reach_approver = any(channels.list_labels(person) for person in channels.people)
+    if not chats and not can_reach_approver:
+        return 0
+
+    message = approval_messages.ApprovalMessage(requests)
+    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
+    scopes = [get_scope(request) for request in requests]
+    queued_count = 0
+    for chat in chats:
+        visibility = FULL_VISIBILITY
+        rollback_group_status = message.status  # None unless several environments are rolled back together
+        if incident and rollback_group_status:  # this chat may not be allowed to see all of them
+            visibility = get_channel_visibility(chat, incident)
+        text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
+        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, scopes=scopes, **related)
+    urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
+    return queued_count + notify_people(
+        channels,
+        lambda person: message.render(get_visibility(person)),
+        subject=message.subject,
+        link_url=approval_request.url,
+        urgent_ids=urgent_ids,
+        requests_by_person=requests_by_approver,
+        reason=reason,
+        scopes=scopes,
+        **related,
+    )
+
+
+def _was_sent(approval_request: ApprovalRequest, reason: str) -> bool:
+    has_reason = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
+    return list_notifications(approval_request).filter(has_reason).exists()
+
+
+def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequence[Person]) -> set[UUID]:
+    """Return the IDs of the users whose quiet hours the first notification overrides.
+
+    For each request, these are the on-call approvers or, if there are none, all eligible approvers.
+    `requests` are approved together, and `people` is everyone who is notified of them.
+    """
+    first = requests[0]
+    contacts = schedule.get_role_contacts(
+        first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
+    )
+    on_call_ids = {person.pk for group in contacts.values() for person in group.people}
+    has_several_requests = bool(first.joint_id)  # otherwise `people` are its approvers, which saves a query
+    approvers_per_request = map(get_pending_approvers, requests) if has_several_requests else [people]
+    recipient_ids: set[UUID] = set()
+    for approvers in approvers_per_request:
+        eligible_ids = {person.pk for person in approvers}
+        on_call_approver_ids = on_call_ids & eligible_ids
+        recipient_ids.update(on_call_approver_ids or eligible_ids)
+    if first.awaits_assistant_owner:  # an AI assistant made the request, and its user must confirm or start it
+        recipient_ids.add(first.requester_id)
+    return recipient_ids
+
+
+@transaction.atomic
+def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
+    """Remind pending approvers in chat and individually, and return the number of notifications queued.
+
+    `is_replay` means that crash recovery is repeating the event, so a reminder that was sent is left as it is.
+    """
+    if approval_request.state != ApprovalState.OPEN:
+        return 0
+    requests = list_decided_together(approval_request)
+    incident = approval_request.incident
+    # Requests that are approved together each record an event. Those close in time share one deduplication key
+    # (`reason`), so a later event reaches only the approvers that the earlier ones did not.
+    first_event_id = approval_messages.get_reminder_round(requests, event)
+    reason = f"asked-again:{first_event_id}"
+    may_add_recipients = approval_request.joint_id and not is_replay
+    if not may_add_recipients and _was_sent(approval_request, reason):
+        return 0
+
+    deadline = approval_messages.format_deadline(requests)
+    approvers, missing_roles = _select_reminded(approval_request, requests, event)
+    subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
+    body = f"{subject}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
+    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
+    scopes = [get_scope(request) for request in requests]
+    text = f"{body}\n{get_request_url(approval_request)}"
+
+    queued_count = 0
+    for chat in _list_request_chats(requests):
+        queued_count += post_and_mention(
+            chat, approvers, text, direct_text=lambda person: text, reason=reason, scopes=scopes, **related
+        )
+    urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
+    return queued_count + notify_people(
+        RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
+        body,
+        subject=subject,
+        link_url=approval_request.url,
+        urgent_ids=urgent_ids,
+        phone_alert_ids=urgent_ids,
+        requests_by_person=approvers,
+        reason=reason,
+        scopes=scopes,
+        **related,
+    )
+
+
+class ReminderRecipients(NamedTuple):
+    """Whom to remind of which request, and the roles whose votes are missing."""
+
+    approvers: dict[Person, ApprovalRequest]
+    missing_roles: str
+
+
+def _select_reminded(
+    approval_request: ApprovalRequest, requests: Sequence[ApprovalRequest], event: Event
+) -> ReminderRecipients:
+    """Return the approvers to remind for a reminder event, and the roles whose votes are missing.
+
+    If a user sends a reminder for every missing vote, it also covers the `requests` that are approved with this one.
+    """
+    reminder = events.ReminderDetails.parse(event.details)
+    reminded_votes = list(approval_request.slots.filter(position__in=reminder.slot_positions))
+    is_sent_by_user = bool(event.actor_id)
+    if approval_request.joint_id and is_sent_by_user:
+        covers_every_missing_vote = len(reminded_votes) >= len(list_open_slots(approval_request))
+        if covers_every_missing_vote:
+            missing_votes = [slot for request in requests for slot in list_open_slots(request)]
+            missing_roles = format_slot_roles(approval_request, missing_votes)
+            return ReminderRecipients(approval_messages.assign_approvers(requests), missing_roles)
+    approvers = approval_messages.assign_approvers([approval_request], [slot.roles for slot in reminded_votes])
+    return ReminderRecipients(approvers, reminder.missing_roles)
+
+
+def describe_reminder_channels(approval_request: ApprovalRequest, position: int | None = None) -> list[str]:
+    """Describe the chats and personal channels that a reminder would use.
+
+    `position` is the number of one required vote, and limits the reminder to those who can cast it.
+    """
+    requests = list_decided_together(approval_request)
+    chat_labels = []
+    for chat in _list_request_chats(requests):
+        channel_name = format_channel_name(chat.settings.get("channel"))
+        chat_labels.append(f"{chat.name} {channel_name}" if channel_name else chat.name)
+
+    if position is None:
+        approvers = approval_messages.assign_approvers(requests)
+    else:
+        slot_roles = [slot.roles for slot in approval_request.slots.filter(position=position)]
+        approvers = approval_messages.assign_approvers([approval_request], slot_roles)
+    incident = approval_request.incident
+    subject = incident or approval_request  # selects the email, phone and chat connections
+    channels = RecipientChannels(approvers, subject, approval_request.organisation_id)
+    return chat_labels + _describe_personal_channels(channels, urgent=is_urgent(incident))
+
+
+def _describe_personal_channels(channels: RecipientChannels, *, urgent: bool) -> list[str]:
+    """Return a phrase such as "Ann via email and Slack" for each reachable person, or one summary if there are many."""
+    labels_by_name = {}
+    for person in channels.people:
+        phone_labels = channels.list_phone_labels(person) if urgent else []
+        labels_by_name[person.name] = channels.list_labels(person) + phone_labels
+    descriptions = [f"{name} via {join_names(labels, 'and')}" for name, labels in labels_by_name.items() if labels]
+    if len(descriptions) > MAX_NAMES_LISTED:
+        return [f"{len(descriptions)} users via email or push notification"]
+    return descriptions
+
+
+def _list_request_chats(requests: Sequence[ApprovalRequest]) -> list[Connection]:
+    if incident := requests[0].incident:
+        return list_run_connections(CHAT_ROLE, incident, *(request.environment_id for request in requests))
+    return list_connections(CHAT_ROLE, requests[0], requests[0].organisation_id)

@@ -1,0 +1,219 @@
+"""Determines whether approvers can be notified, and whom to phone if they cannot."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+from uuid import UUID
+
+from django.db.models import QuerySet
+
+from apps.accounts.models import Person
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.rules.slots import join_names
+from apps.approvals.states import ApprovalState
+from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.notifications.models import Notification
+from apps.notifications.personal_messages import RecipientChannels
+from apps.notifications.scoped_channels import list_connections
+from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
+
+NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."
+MAX_NAMES_LISTED = 3
+MAX_RECENT_NOTICES = 20
+
+
+@dataclass(frozen=True)
+class UnreachableApprovers:
+    """A warning that required approvers cannot be notified, with advice on whom to call."""
+
+    fact: str
+    text: str
+    all_unreachable: bool = False
+
+
+def get_pending_approvers(
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None
+) -> dict[Person, frozenset[str]]:
+    """Map each person who can still vote on the request to the roles that make them eligible.
+
+    `slot_roles` lists the accepted roles for each required vote, where an empty list accepts any approver. It defaults
+    to the votes that the request still needs.
+    """
+    roles_per_vote = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
+    if not roles_per_vote:
+        return {}
+    accepts_any_approver = any(not allowed_roles for allowed_roles in roles_per_vote)
+    if accepts_any_approver:
+        roles: list[str] = []  # no role filter
+    else:
+        roles = sorted({role for allowed_roles in roles_per_vote for role in allowed_roles})
+
+    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    role_assignments = get_eligible_holdings(approval_request, roles)
+    assignments = role_assignments.exclude(person__in=voter_ids).order_by("person__name")
+    roles_by_person: dict[Person, frozenset[str]] = {}
+    for assignment in assignments.select_related("role", "person__user", "person__organisation"):
+        earlier_roles = roles_by_person.get(assignment.person, frozenset())
+        roles_by_person[assignment.person] = earlier_roles | {assignment.role.slug}
+    return roles_by_person
+
+
+def find_unreachable_approvers(
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]] | None = None, viewer: Person | None = None
+) -> UnreachableApprovers | None:
+    """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
+
+    To preview a request that does not exist yet, pass `slot_roles`: the roles accepted for each required vote. The
+    `viewer` already knows about the request, so they need no notification.
+    """
+    is_preview = slot_roles is not None
+    deliveries = [] if is_preview else _list_deliveries(approval_request)
+    if _is_posted_in_channel(approval_request, deliveries):  # a shared chat channel counts as reaching everyone
+        return None
+    approvers = get_pending_approvers(approval_request, slot_roles)
+    other_approvers = [person for person in approvers if person != viewer]
+    if not other_approvers:
+        return None
+    notified_ids = _find_reached_ids(approval_request, approvers, deliveries)
+    if not notified_ids:
+        return _build_all_unreachable_warning(other_approvers, deliveries)
+
+    informed = {person: roles for person, roles in approvers.items() if person.pk in notified_ids or person == viewer}
+    if slot_roles is None:
+        slot_roles = [slot.roles for slot in list_open_slots(approval_request)]
+    to_phone = _list_missing_approvers(approvers, informed, slot_roles)
+    if not to_phone:
+        return None
+    names = join_names([person.name for person in to_phone[:MAX_NAMES_LISTED]], "and")
+    headline = f"No notification was delivered to {names}." if deliveries else f"{names} cannot be notified."
+    return UnreachableApprovers(headline, _format_call_advice(to_phone))
+
+
+def _find_reached_ids(
+    approval_request: ApprovalRequest, approvers: Mapping[Person, frozenset[str]], deliveries: Sequence[DeliveryStatus]
+) -> set[UUID | None]:
+    """Return the IDs of the people who can be expected to hear of the request.
+
+    Once notifications are queued, that is everyone with one that has not failed. Until then, it is every approver
+    who has a notification channel.
+    """
+    if deliveries:
+        return {delivery.person_id for delivery in deliveries if not delivery.has_failed}
+    subject = approval_request.incident or approval_request
+    channels = RecipientChannels(approvers, subject, approval_request.organisation_id)
+    return {person.pk for person in approvers if channels.list_labels(person)}
+
+
+def _build_all_unreachable_warning(
+    approvers: Sequence[Person], failed_deliveries: Sequence[DeliveryStatus]
+) -> UnreachableApprovers:
+    advice = _format_call_advice(approvers)
+    if failed_deliveries:
+        text = f"Delivery failed: {failed_deliveries[0].last_error} {advice}"
+        return UnreachableApprovers("No approvers were notified.", text, all_unreachable=True)
+    return UnreachableApprovers("Approvers cannot be notified.", f"{NO_CHANNEL_MESSAGE} {advice}", all_unreachable=True)
+
+
+def _is_posted_in_channel(approval_request: ApprovalRequest, deliveries: Sequence[DeliveryStatus]) -> bool:
+    """Return whether the request reaches a shared chat channel or, if nothing is queued yet, would reach one."""
+    if deliveries:
+        channel_deliveries = [delivery for delivery in deliveries if delivery.person_id is None]
+        return any(not delivery.has_failed for delivery in channel_deliveries)
+    subject = approval_request.incident or approval_request
+    return bool(list_connections("chat", subject, approval_request.organisation_id))
+
+
+def _list_missing_approvers(
+    approvers: Mapping[Person, frozenset[str]],
+    reachable: Mapping[Person, frozenset[str]],
+    roles_by_slot: Sequence[Sequence[str]],
+) -> list[Person]:
+    """Return the unreachable approvers who are needed for a required vote (slot) that no reachable one can cast.
+
+    `approvers` and its subset `reachable` map each person to their roles.
+    """
+    reachable_ids_by_slot = [_list_matching_ids(reachable, roles) for roles in roles_by_slot]
+    uncovered_slots = [roles_by_slot[index] for index in find_unfillable_slots(reachable_ids_by_slot)]
+    missing_approvers = []
+    for person, held_roles in approvers.items():
+        is_needed = any(_has_any_role(held_roles, roles) for roles in uncovered_slots)
+        if is_needed and person not in reachable:
+            missing_approvers.append(person)
+    return missing_approvers
+
+
+def list_notifications(approval_request: ApprovalRequest) -> QuerySet[Notification]:
+    """Return the notifications about a request. The requests of a joint approval share theirs."""
+    if approval_request.joint_id:
+        return Notification.objects.filter(approval_request__joint=approval_request.joint_id)
+    return Notification.objects.filter(approval_request=approval_request)
+
+
+class DeliveryStatus(NamedTuple):
+    """The state of one notification. `person_id` is None for a message to a channel."""
+
+    person_id: UUID | None
+    state: str
+    last_error: str
+
+    @property
+    def has_failed(self) -> bool:
+        return self.state != "delivered" and bool(self.last_error)
+
+
+def _list_deliveries(approval_request: ApprovalRequest) -> list[DeliveryStatus]:
+    rows = list_notifications(approval_request).values_list("person_id", "state", "last_error")
+    return [DeliveryStatus(*row) for row in rows]
+
+
+def _list_matching_ids(people: Mapping[Person, frozenset[str]], roles: Sequence[str]) -> list[UUID]:
+    return [person.pk for person, held_roles in people.items() if _has_any_role(held_roles, roles)]
+
+
+def _has_any_role(held_roles: frozenset[str], roles: Sequence[str]) -> bool:
+    """Return True if any held role is in `roles`. An empty `roles` accepts everyone."""
+    return not roles or bool(held_roles & set(roles))
+
+
+def _format_call_advice(people: Sequence[Person]) -> str:
+    """Suggest whom to phone, listing people with a stored number first."""
+    contacts = sorted(people, key=lambda person: not person.phone)[:MAX_NAMES_LISTED]
+    labels = [f"{person.name} ({person.phone})" if person.phone else person.name for person in contacts]
+    return f"Call {join_names(labels, 'or')}."
+
+
+def get_notification_log(approval_request: ApprovalRequest) -> dict[str, object]:
+    """Return a request's notifications by channel and by person, including approvers who were not notified."""
+    queryset = list_notifications(approval_request).select_related("connection", "device", "person")
+    notifications = list(queryset.order_by("created_at"))
+    notifications_by_person: dict[Person, list[Notification]] = {}
+    if approval_request.state == ApprovalState.OPEN:
+        notifications_by_person = {person: [] for person in get_pending_approvers(approval_request)}
+    for notification in notifications:
+        if notification.person:
+            notifications_by_person.setdefault(notification.person, []).append(notification)
+    return {
+        "channel_notifications": [notification for notification in notifications if notification.person is None],
+        "notifications_by_person": list(notifications_by_person.items()),
+    }
+
+
+def get_person_context(person: Person, viewer: Person) -> dict[str, object]:
+    """Return a person's notification channels across the organisation, and their most recent notifications."""
+    channels = RecipientChannels([person], subject=None, organisation_id=person.organisation_id)
+    notifications = Notification.objects.filter(person=person).select_related("connection", "device", "person")
+    if viewer != person:
+        notifications = filter_by_visibility(notifications, get_internal_visibility(viewer))
+    return {
+        "channel_labels": channels.list_labels(person),
+        "phone_channel_labels": channels.list_phone_labels(person),
+        "has_phone_connection": channels.phone_connection is not None,
+        "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
+        "can_send_email": bool(channels.email_connection or channels.has_email_backend),
+        "chat_names": [chat.name for chat, _ in channels.chats],
+        "recent_notifications": notifications.order_by("-created_at")[:MAX_RECENT_NOTICES],  # queried only if rendered
+    }

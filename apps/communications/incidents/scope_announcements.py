@@ -1,0 +1,134 @@
+"""Tells the teams' chats when an open incident is moved, or gains or loses an environment. No rule is needed."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models.functions import Now
+
+from apps.accounts.scopes import Scope
+from apps.chat.incident_channels import request_channel
+from apps.chat.live_messages import is_internal_chat
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import scope
+from apps.incidents.events import ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, MOVED
+from apps.incidents.models import Incident
+from apps.notifications.outbox import enqueue
+from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.providers.models import Connection
+from apps.status_pages import status_labels
+from apps.status_pages.models import NotifiedStatus
+from apps.status_pages.route_matching import has_eligible_route
+from apps.status_pages.subscribers.past_recipients import list_past_recipients, record_message
+from apps.status_pages.updates.posting import lock_incident
+from apps.status_pages.updates.resolution import SWEEP_WINDOW
+from apps.timeline.models import Event
+
+SCOPE_CHANGE_KINDS = (MOVED.name, ENVIRONMENT_ADDED.name, ENVIRONMENT_REMOVED.name)
+
+
+def get_recently_rescoped_incidents() -> QuerySet[Incident]:
+    """Return the open incidents whose environments changed recently."""
+    return Incident.objects.active().filter(Exists(_get_recent_events().filter(incident=OuterRef("pk"))))
+
+
+@periodic_task("announce incident scope changes", interval_seconds=30, due=[get_recently_rescoped_incidents])
+def announce_missed_changes() -> int:
+    """Queue the announcements that were missed because a process crashed. Return the number queued."""
+    return sum(process_each(get_recently_rescoped_incidents(), announce_scope_changes))
+
+
+@transaction.atomic
+def announce_scope_changes(incident: Incident) -> int:
+    """Announce the incident's recent changes and return the number of messages queued. Idempotent.
+
+    The events of one transaction are one change, which each chat receives as one message.
+    """
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    if incident.resolved_at:
+        return 0
+    events_by_transaction = defaultdict(list)
+    for event in _get_recent_events().filter(incident=incident).order_by("pk"):
+        events_by_transaction[event.transaction].append(event)
+    return sum(_announce_change(incident, change) for change in events_by_transaction.values())
+
+
+def _get_recent_events() -> QuerySet[Event]:
+    return Event.objects.filter(kind__in=SCOPE_CHANGE_KINDS, occurred_at__gt=Now() - SWEEP_WINDOW)
+
+
+def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
+    """Tell the chats concerned that the incident moved, or gained or lost environments. Return the number queued.
+
+    `change` is the audit events of that edit, one per environment.
+    """
+    affected_ids = set(scope.get_environment_ids(incident))
+    changed_ids = {UUID(event.subject_id) for event in change}
+    added_ids = changed_ids & affected_ids
+    is_move = any(event.kind == MOVED.name for event in change)
+    earlier_messages = incident.notifications.filter(created_at__lt=change[0].occurred_at)
+    informed_chat_ids = set(earlier_messages.values_list("connection", flat=True))
+
+    queued_count = 0
+    for chat, chat_environment_ids in _get_environments_by_chat(affected_ids | changed_ids).items():
+        is_newly_affected = bool(chat_environment_ids & added_ids)
+        is_concerned = is_move or bool(chat_environment_ids & changed_ids)
+        has_outdated_messages = is_concerned and chat.pk in informed_chat_ids
+        if not is_newly_affected and not has_outdated_messages:
+            continue
+        is_affected = bool(chat_environment_ids & affected_ids)
+        gets_further_updates = is_affected or has_eligible_route(incident, chat)  # a route is a notification rule
+        text = _build_text(incident, change, chat, chat_environment_ids, is_following=gets_further_updates)
+        scopes = [Scope(environment=environment_id) for environment_id in chat_environment_ids & changed_ids]
+        was_queued = enqueue(chat, text, reason=f"event:{change[0].pk}", scopes=scopes, incident=incident)
+        if not was_queued:
+            continue
+        queued_count += 1
+        _record_for_routes(incident, chat)  # so that notification rules do not announce the change again
+        if incident.environment_id in chat_environment_ids:  # the primary environment's chat gets an incident channel
+            request_channel(chat, incident)
+    return queued_count
+
+
+def _get_environments_by_chat(environment_ids: set[UUID]) -> dict[Connection, set[UUID]]:
+    links = EnvironmentConnection.objects.filter(role=CHAT_ROLE, environment__in=environment_ids)
+    environments_by_chat = defaultdict(set)
+    for link in links.select_related("connection"):
+        environments_by_chat[link.connection].add(link.environment_id)
+    return environments_by_chat
+
+
+def _build_text(
+    incident: Incident, change: Sequence[Event], chat: Connection, environment_ids: set[UUID], *, is_following: bool
+) -> str:
+    """Describe a change to the incident's environments, naming only the chat's own (`environment_ids`).
+
+    `is_following` is False if the chat will get no further updates about the incident.
+    """
+    if not is_internal_chat(chat):
+        return status_labels.INCIDENT_SCOPE_CHANGED if is_following else status_labels.INCIDENT_NOT_FOLLOWED
+    lines = []
+    for event in change:
+        if UUID(event.subject_id) in environment_ids:
+            lines.append(f"{event.text}.")
+        elif event.kind == MOVED.name:
+            lines.append(f"{event.actor_name} moved the incident to another environment.")
+    if not is_following:
+        return "\n".join([incident.reference, *lines, status_labels.INCIDENT_NOT_FOLLOWED])
+    headline = f"{incident.reference} {incident.severity}: {incident.title}"
+    return "\n".join([headline, *lines, settings.BASE_URL + incident.get_absolute_url()])
+
+
+def _record_for_routes(incident: Incident, chat: Connection) -> None:
+    """Record that this chat's notification rules know of the change, so that no second notice is sent to it."""
+    for past in list_past_recipients(incident, subscriber_emails=()):
+        if past.destination.connection_id == chat.pk and past.status != NotifiedStatus.ENDED:
+            status = NotifiedStatus.AFFECTED if has_eligible_route(incident, chat) else NotifiedStatus.WITHDRAWN
+            record_message(incident, [past.recipient], status, title=past.title)

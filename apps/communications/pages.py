@@ -1,3 +1,0 @@
-"""Imports the modules that declare this app's pickers, search sources and live updates, so that pages find them."""
-
-from apps.communications.status_page import live, shared_links, stakeholder_home

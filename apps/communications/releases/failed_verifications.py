@@ -1,0 +1,115 @@
+"""Notifies a release's author and the users on call when it fails verification."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from email.utils import parseaddr
+
+from django.conf import settings
+from django.db.models import QuerySet
+
+from apps.accounts.models import Person
+from apps.accounts.on_call import schedule
+from apps.accounts.permission_codes import ADMINISTER, PROPOSE
+from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import can_see
+from apps.chat.live_messages import is_internal_chat
+from apps.communications import dispatcher
+from apps.communications.direct_messages import post_and_mention
+from apps.deployments.configuration_models import format_variables
+from apps.deployments.events import DEPLOYMENT_REGISTERED
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.permissions import may_see_releases
+from apps.detection.failed_verifications import filter_events, find_failure, find_regression_during_outage
+from apps.detection.one_click_rollback import may_roll_back
+from apps.notifications.personal_messages import RecipientChannels, notify_people
+
+
+def notify_of_failure(deployment: Deployment) -> int:
+    """Notify people that a deployment failed its health verification, and return how many messages were queued.
+
+    Recipients are the users on call and the deployment's authors, plus others if none of those could roll back.
+    In production, the first user on call is also phoned, and their quiet hours are overridden.
+    """
+    failure = find_failure(deployment) or find_regression_during_outage(deployment)
+    if failure is None or dispatcher.is_muted():
+        return 0
+    environment = deployment.environment
+    shifts = schedule.list_on_call(environment.organisation_id)
+    on_call = filter_authorised([shift.person for shift in shifts], environment)
+    recipients = filter_authorised([*on_call, *list_authors(deployment)], environment)
+    audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
+
+    reason = f"verification-failed:{failure.event_id}"  # the deduplication key
+    details = failure.summary
+    if deployment.env_changes:
+        details += f" Changed variables: {format_variables(deployment.changed_variables)}."
+    advice = "Check the dependency first." if failure.had_failing_dependency else "Review it and roll back if needed."
+    body = f"{failure.title}.\n{details}\n{advice}"
+    scopes = [get_scope(environment)]
+    queued_count = 0
+    # Post only in the environment's own chat, because members of other chats may not have access to the environment.
+    for chat in environment.connections.filter(role=dispatcher.CHAT_ROLE).select_related("connection"):
+        text = body if is_internal_chat(chat.connection) else f"{failure.title}."
+        text += f"\n{settings.BASE_URL}{failure.path}"
+        queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)
+
+    paged_ids = {on_call[0].pk} if on_call and environment.is_production else set()
+    queued_count += notify_people(
+        audience,
+        body,
+        reason=reason,
+        scopes=scopes,
+        subject=failure.title,
+        link_url=failure.path,
+        urgent_ids=paged_ids,
+        phone_alert_ids=paged_ids,
+    )
+    return queued_count
+
+
+def add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:
+    """Add recipients until one is reachable and may roll back: first rollback proposers, then administrators."""
+    channels = RecipientChannels(recipients, environment, environment.organisation_id)
+    for permission in (PROPOSE, ADMINISTER):
+        reachable_people = (person for person in channels.people if channels.list_labels(person))
+        if any(may_roll_back(person, environment) for person in reachable_people):
+            break
+        roles = list_roles_with_permission(environment.organisation_id, permission, environment)
+        fallback_people = _get_members(environment).filter(roles__slug__in=[role.slug for role in roles])
+        people = filter_authorised([*channels.people, *fallback_people], environment)
+        channels = RecipientChannels(people, environment, environment.organisation_id)
+    return channels
+
+
+def list_authors(deployment: Deployment) -> list[Person]:
+    """Return the member that the deployment's author names, and the members who registered it."""
+    members = _get_members(deployment.environment)
+    registrations = filter_events(deployment, DEPLOYMENT_REGISTERED)
+    registrants = list(members.filter(pk__in=registrations.values("actor")))
+    author = _match_author(deployment.author, members)
+    return [author, *registrants] if author else registrants
+
+
+def _match_author(author: str, members: QuerySet[Person]) -> Person | None:
+    """Match free text to one member: by email address if it has one, otherwise by the whole name."""
+    if not author:
+        return None
+    _, address = parseaddr(author)
+    matches = members.filter(email__iexact=address) if "@" in author else members.filter(name__iexact=author)
+    return matches[0] if len(matches) == 1 else None
+
+
+def _get_members(environment: Environment) -> QuerySet[Person]:
+    members = Person.objects.filter(organisation_id=environment.organisation_id, active=True)
+    return members.select_related("user", "organisation").order_by("name")
+
+
+def filter_authorised(people: Iterable[Person], environment: Environment) -> list[Person]:
+    """Return those who may see the environment's releases, in order and without duplicates."""
+    return [
+        person
+        for person in dict.fromkeys(people)
+        if can_see(person, environment) and may_see_releases(person, environment)
+    ]

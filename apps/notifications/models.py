@@ -1,0 +1,185 @@
+"""The outbox, and the devices and chat accounts at which a person is notified."""
+
+from django.contrib.postgres.fields import ArrayField
+from django.db import models
+from django.db.models import Q
+from django.utils import timezone
+
+from apps.providers.models import Connection
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+
+
+class Device(OrganisationRow):
+    """A person's Web Push subscription. `endpoint` is the URL at the browser vendor's push service.
+
+    `public_key` and `secret` are supplied by the browser; only it can decrypt payloads encrypted with them.
+    """
+
+    person = TenantForeignKey("accounts.Person", related_name="devices", on_delete=models.CASCADE)
+    name = models.CharField(max_length=120)
+    endpoint = models.CharField(max_length=1000)
+    public_key = models.CharField(max_length=100)
+    secret = models.CharField(max_length=40)
+    added_at = models.DateTimeField(auto_now_add=True)
+    ended_at = models.DateTimeField(null=True)
+    end_reason = models.CharField(max_length=200, blank=True, db_column="ended_because")
+
+    class Meta:
+        db_table = "communications_device"
+        ordering = ["added_at"]
+        constraints = [
+            models.UniqueConstraint(
+                fields=["organisation", "endpoint"], condition=Q(ended_at=None), name="one_active_device_per_endpoint"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class ChatAccount(OrganisationRow):
+    """A person's chat account, confirmed on both sides. Its button presses are attributed to that person.
+
+    `signer` is the fingerprint of the chat's signing secret: a different secret counts as a different chat. `ticket`
+    identifies the single-use link token that created the row.
+    """
+
+    person = TenantForeignKey("accounts.Person", related_name="chat_accounts", on_delete=models.CASCADE)
+    signer = models.CharField(max_length=64)
+    team = models.CharField(max_length=80)
+    account = models.CharField(max_length=80)
+    name = models.CharField(max_length=200)  # chat display name
+    connection_name = models.CharField(max_length=120, db_column="place")  # connection name at the time of linking
+    ticket = models.CharField(max_length=64)
+    linked_at = models.DateTimeField(auto_now_add=True)
+    expires_at = models.DateTimeField()
+    ended_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "communications_chataccount"
+        ordering = ["linked_at"]
+        constraints = [
+            models.UniqueConstraint(
+                fields=["organisation", "signer", "team", "account"],
+                condition=Q(ended_at=None),
+                name="one_active_link_per_chat_account",
+            ),
+            models.UniqueConstraint(fields=["organisation", "ticket"], name="a_ticket_links_once"),
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def over(self) -> bool:
+        """Whether the account has been unlinked or has expired."""
+        return self.ended_at is not None or self.expires_at <= timezone.now()
+
+
+class PersonalChannel(models.TextChoices):
+    """A channel for notifying an individual, which they can disable."""
+
+    MAIL = "mail", "email"
+    PHONE = "phone", "push notification"
+    CHAT = "chat", "chat"
+    TEXT = "text", "SMS"
+    CALL = "call", "phone call"
+
+
+TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
+
+
+class Notification(OrganisationRow):
+    """An outbox message. Delivery is at least once, with a marker for detecting duplicates.
+
+    A message to one `person` is sent through a connection or, without one, by the portal's email backend or to their
+    `device`.
+    """
+
+    connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
+    person = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    delivery_channel = models.CharField(
+        max_length=8, choices=PersonalChannel, blank=True, db_default="", db_column="way"
+    )
+    device = TenantForeignKey(Device, null=True, related_name="+")
+    urgent = models.BooleanField(default=False, db_default=False, db_column="rings")  # ignores quiet hours
+    link_url = models.CharField(max_length=300, blank=True, db_default="", db_column="leads_to")  # link target
+    shown_at = models.DateTimeField(null=True)  # on the device
+    opened_at = models.DateTimeField(null=True)  # when the recipient clicked it
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="notifications")
+    approval_request = TenantForeignKey(
+        "approvals.ApprovalRequest", null=True, related_name="notifications", db_column="question_id"
+    )
+    route = TenantForeignKey("status_pages.Route", null=True, related_name="notifications")
+    update = TenantForeignKey("status_pages.Update", null=True, related_name="notifications")
+    alert = TenantForeignKey("detection.Alert", null=True, related_name="+")  # announced in chat, without a page
+    page = TenantForeignKey("paging.Page", null=True, related_name="notifications")
+    page_level = models.CharField(max_length=16, blank=True, default="", db_default="")
+    # For an external pager: the state to set there and, unless this notification opens the incident, the one that did.
+    pager_state = models.CharField(max_length=12, blank=True, default="", db_default="")
+    trigger = TenantForeignKey("self", null=True, related_name="+")
+    recipients = ArrayField(models.CharField(max_length=254), default=list)  # in chat: sole viewers
+    # Number of subscriber recipients, whose email addresses are deleted once delivery is final. `leaving` holds each
+    # one's unsubscribe URL.
+    subscribers = models.PositiveSmallIntegerField(default=0)
+    unsubscribe_urls = ArrayField(models.CharField(max_length=300), default=list, db_column="leaving")
+    subject = models.CharField(max_length=200, blank=True)
+    reason = models.CharField(max_length=120)
+    channel = models.CharField(max_length=120, blank=True)
+    text = models.TextField()
+    # The environments or services that the text is about, besides the incident. Only a viewer of all of them may read
+    # it. Null if an earlier version queued it with an unknown scope.
+    scope_ids = ArrayField(models.UUIDField(), null=True)
+    mentions = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # chat mentions
+    state = models.CharField(max_length=12, default="waiting")
+    attempts = models.PositiveSmallIntegerField(default=0)
+    unsent = models.BooleanField(default=False, db_default=False)  # no attempt so far can have been delivered
+    next_attempt_at = models.DateTimeField(null=True)
+    last_error = models.CharField(max_length=500, blank=True)
+    created_at = models.DateTimeField(auto_now_add=True)
+    delivered_at = models.DateTimeField(null=True)
+    external_reference = models.CharField(max_length=200, blank=True)
+    external_url = models.URLField(max_length=500, blank=True, db_default="")  # permalink at the provider
+
+    class Meta:
+        db_table = "communications_notice"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["organisation", "reason", "connection"], name="one_notification_per_reason_and_connection"
+            ),
+            models.CheckConstraint(
+                condition=Q(state__in=["waiting", "sending", "delivered", "given_up"]),
+                name="notification_state_is_valid",
+            ),
+            models.UniqueConstraint(
+                fields=["organisation", "reason", "person", "delivery_channel", "device"],
+                condition=Q(connection=None),
+                nulls_distinct=False,
+                name="one_notification_per_reason_person_and_channel",
+            ),
+            models.CheckConstraint(
+                condition=Q(connection__isnull=False)
+                | Q(person__isnull=False, delivery_channel=PersonalChannel.MAIL, device=None)
+                | Q(person__isnull=False, delivery_channel=PersonalChannel.PHONE, device__isnull=False),
+                name="notification_has_a_destination",
+            ),
+        ]
+        indexes = [
+            models.Index(
+                fields=["next_attempt_at"], name="notifications_due", condition=Q(state__in=["waiting", "sending"])
+            ),
+            models.Index(
+                fields=["person", "created_at"], name="notifications_by_person", condition=Q(person__isnull=False)
+            ),
+            models.Index(
+                fields=["incident"],
+                name="open_pager_triggers",
+                condition=Q(trigger=None, pager_state__in=["triggered", "acknowledged"]),
+            ),
+        ]
+
+    @property
+    def required_connection(self) -> Connection:
+        """The connection, asserted to be set. Only personal notices can lack one."""
+        assert self.connection is not None
+        return self.connection

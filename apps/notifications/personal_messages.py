@@ -1,0 +1,123 @@
+"""Notifies individuals on all their channels: email, push, phone and linked chat accounts."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Unpack
+from uuid import UUID
+
+from apps.accounts.models import Person
+from apps.accounts.people.invitations import is_email_configured
+from apps.accounts.scopes import Scope
+from apps.approvals.models import ApprovalRequest
+from apps.chat.accounts import get_linked_accounts
+from apps.incidents.models import Incident, Severity
+from apps.notifications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
+from apps.notifications.outbox import RelatedObjects
+from apps.notifications.people.messages import enqueue_for_person
+from apps.notifications.scoped_channels import find_connection, list_connections
+from apps.providers.models import Connection
+from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
+
+URGENT_SEVERITIES = (Severity.P0, Severity.P1)  # only these may wake people
+
+
+def is_urgent(incident: Incident | None) -> bool:
+    """Return True if the incident is severe enough to override quiet hours and to page."""
+    return incident is not None and incident.severity in URGENT_SEVERITIES
+
+
+class RecipientChannels:
+    """The notification channels of a group of people for one subject, loaded in bulk."""
+
+    def __init__(self, people: Iterable[Person], subject: object, organisation_id: UUID) -> None:
+        """Load how each person can be reached. `subject`, such as an incident, selects whose connections to use."""
+        self.people = list(people)
+        self.has_email_backend = is_email_configured()
+        self.email_connection: Connection | None = None
+        self.phone_connection: Connection | None = None
+        self.devices: dict[UUID, list[Device]] = defaultdict(list)
+        self.chats: list[tuple[Connection, dict[UUID, str]]] = []  # each with its linked accounts by person ID
+        if not self.people:
+            return
+
+        self.email_connection = find_connection("mail", subject, organisation_id)
+        self.phone_connection = find_connection("phone", subject, organisation_id)
+        person_ids = [person.pk for person in self.people]
+        for device in Device.objects.filter(person__in=person_ids, ended_at=None):
+            self.devices[device.person_id].append(device)
+        chats = list_connections("chat", subject, organisation_id)
+        chat_person_ids = [person.pk for person in self.people if PersonalChannel.CHAT not in person.disabled_channels]
+        self.chats = [(chat, get_linked_accounts(chat, chat_person_ids)) for chat in chats]
+
+    def list_labels(self, person: Person) -> list[str]:
+        """Return the names of a user's notification channels, such as "email", "Chrome on Android" or "Slack"."""
+        labels = ["email"] if self.can_email(person) else []
+        labels += [device.name for device in self.list_devices(person)]
+        return labels + [chat.name for chat, accounts in self.chats if person.pk in accounts]
+
+    def can_email(self, person: Person) -> bool:
+        """Return True if email can be sent to the person and they have not disabled it."""
+        if not person.email or PersonalChannel.MAIL in person.disabled_channels:
+            return False
+        return self.email_connection is not None or self.has_email_backend
+
+    def list_phone_channels(self, person: Person) -> Sequence[PersonalChannel]:
+        """Return the person's enabled phone channels (SMS, call). Requires a number with a country code."""
+        if self.phone_connection is None or not normalise_phone_number(person.phone):
+            return []
+        return [channel for channel in TELEPHONY_CHANNELS if channel not in person.disabled_channels]
+
+    def list_phone_labels(self, person: Person) -> list[str]:
+        return [str(channel.label) for channel in self.list_phone_channels(person)]
+
+    def list_devices(self, person: Person) -> Sequence[Device]:
+        """Return the person's devices, or none if they have disabled push notifications."""
+        return [] if PersonalChannel.PHONE in person.disabled_channels else self.devices[person.pk]
+
+
+def notify_people(
+    channels: RecipientChannels,
+    text: str | Callable[[Person], str],
+    *,
+    reason: str,  # the deduplication key
+    scopes: Sequence[Scope],
+    subject: str,
+    link_url: str,
+    urgent_ids: Collection[UUID] = (),  # people whose quiet hours are overridden
+    phone_alert_ids: Collection[UUID] = (),  # people who also get an SMS and a call
+    requests_by_person: Mapping[Person, ApprovalRequest] | None = None,  # what each person is notified about
+    **related: Unpack[RelatedObjects],
+) -> int:
+    """Queue each person's email, push and phone notifications, and return how many are new. Does not post to chat."""
+    push_channel = PersonalChannel.PHONE  # despite its name; SMS and calls have their own channels
+    queued_count = 0
+    for person in channels.people:
+        body = text(person) if callable(text) else text
+        urgent = person.pk in urgent_ids
+        if requests_by_person:
+            related["approval_request"] = requests_by_person[person]
+        # Each call returns 1 for a new notification, and 0 for a duplicate.
+        enqueue = partial(
+            enqueue_for_person,
+            person,
+            body,
+            reason=reason,
+            scopes=scopes,
+            subject=subject,
+            link_url=link_url,
+            **related,
+        )
+        if channels.can_email(person):
+            queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)
+        for device in channels.list_devices(person):
+            queued_count += enqueue(channel=push_channel, urgent=urgent, device=device)
+        if person.pk in phone_alert_ids:
+            for channel in channels.list_phone_channels(person):
+                number = normalise_phone_number(person.phone)
+                queued_count += enqueue(
+                    channel=channel, urgent=True, connection=channels.phone_connection, number=number
+                )
+    return queued_count

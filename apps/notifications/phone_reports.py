@@ -1,0 +1,28 @@
+"""Handles delivery reports for SMS and calls. An unanswered call counts as undelivered."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from apps.core.clock import database_now
+from apps.notifications import delivery
+from apps.notifications.models import Notification
+from apps.providers import registry
+from apps.providers.models import Connection
+from rollback_portal.sdk.capabilities.inbound_events import SupportsMessageReceipts
+
+
+def handle_webhook(sender: object, *, connection: Connection, payload: dict[str, Any], **kwargs: object) -> None:
+    """Record that an SMS was delivered or a call was answered, or the reason that it failed."""
+    provider = registry.get_provider(connection.provider)
+    if not isinstance(provider, SupportsMessageReceipts):
+        return
+    receipt = provider.arrival(payload)
+    if receipt is None or not receipt.name:
+        return
+    message_id = receipt.name
+    if receipt.arrived:
+        notifications = Notification.objects.filter(connection=connection, external_reference=message_id, shown_at=None)
+        notifications.update(shown_at=database_now())
+    else:
+        delivery.mark_undelivered(connection, message_id, receipt.reason)

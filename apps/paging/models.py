@@ -1,0 +1,91 @@
+"""Pages, which escalate until someone responds, and the incidents that they open at external pagers."""
+
+from django.db import models
+from django.db.models import Q
+
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+
+
+class PageState(models.TextChoices):
+    """The state of a page, in the portal or at an external pager."""
+
+    TRIGGERED = "triggered"
+    ACKNOWLEDGED = "acknowledged"
+    RESOLVED = "resolved"
+
+
+class PageLevel(models.TextChoices):
+    """Who is paged, in escalation order. The three middle levels are the duties of the on-call schedule."""
+
+    PAGER = "pager", "external pager"
+    PRIMARY = "primary", "primary on call"
+    SECONDARY = "secondary", "secondary on call"
+    MANAGER = "manager", "manager on call"
+    ADMINISTRATORS = "administrators", "administrators"
+
+
+class PageQuerySet(models.QuerySet["Page"]):
+    def unresolved(self) -> "PageQuerySet":
+        return self.filter(resolved_at=None)
+
+    def triggered(self) -> "PageQuerySet":
+        """Pages that are neither acknowledged nor resolved."""
+        return self.filter(acknowledged_at=None, resolved_at=None)
+
+
+class Page(OrganisationRow):
+    """A page for one urgent event. Its notifications record who was paged at each level.
+
+    `environment` is where the event happened, which decides who may see the page.
+    """
+
+    incident = TenantForeignKey("incidents.Incident", related_name="pages")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
+    alert = TenantForeignKey("detection.Alert", null=True, related_name="+", on_delete=models.SET_NULL)
+    deduplication_key = models.CharField(max_length=120)
+    severity = models.CharField(max_length=2)
+    title = models.TextField()
+    level = models.CharField(max_length=16, choices=PageLevel)
+    escalates_at = models.DateTimeField(null=True)  # null at an external pager and at the last level
+    triggered_at = models.DateTimeField()
+    routed_at = models.DateTimeField()  # if the incident moves after this, the recipients are reviewed
+    acknowledged_at = models.DateTimeField(null=True)
+    acknowledged_by = TenantForeignKey("accounts.Person", null=True, related_name="+")  # null at an external pager
+    resolved_at = models.DateTimeField(null=True)
+
+    objects = PageQuerySet.as_manager()
+
+    class Meta:
+        db_table = "communications_page"
+        constraints = [
+            models.UniqueConstraint(fields=["organisation", "deduplication_key"], name="one_page_per_event"),
+            models.CheckConstraint(condition=Q(level__in=PageLevel.values), name="page_level_is_valid"),
+            models.CheckConstraint(
+                condition=Q(escalates_at=None) | Q(acknowledged_at=None, resolved_at=None),
+                name="only_triggered_pages_escalate",
+            ),
+        ]
+        indexes = [models.Index(fields=["incident"], name="unresolved_pages", condition=Q(resolved_at=None))]
+
+    @property
+    def state(self) -> PageState:
+        """Derived from the timestamps, so that the two cannot disagree."""
+        if self.resolved_at:
+            return PageState.RESOLVED
+        return PageState.ACKNOWLEDGED if self.acknowledged_at else PageState.TRIGGERED
+
+
+class LinkedIncident(OrganisationRow):
+    """Links an incident to the corresponding incident in an external system, by its reference there."""
+
+    incident = TenantForeignKey("incidents.Incident", related_name="linked_incidents")
+    connection = TenantForeignKey("providers.Connection", related_name="+")
+    reference = models.CharField(max_length=64)
+    linked_by = TenantForeignKey("accounts.Person", null=True, related_name="+", db_column="named_by_id")
+    linked_at = models.DateTimeField(auto_now=True, db_column="named_at")
+
+    class Meta:
+        db_table = "communications_counterpart"
+        constraints = [
+            models.UniqueConstraint(fields=["incident", "connection"], name="one_linked_incident_per_connection")
+        ]

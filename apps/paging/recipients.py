@@ -1,0 +1,48 @@
+"""Decides who can be paged for an environment."""
+
+from __future__ import annotations
+
+from apps.accounts.actors import Principal
+from apps.accounts.models import Person
+from apps.accounts.on_call import schedule
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
+from apps.accounts.permissions import list_roles_with_permission, may
+from apps.accounts.visibility import can_see
+from apps.deployments.models import Environment
+from apps.notifications.personal_messages import RecipientChannels
+from apps.paging.models import Page, PageLevel
+from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.providers.models import Connection
+
+ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)
+
+
+def list_pagers(environment: Environment) -> list[Connection]:
+    """Return the environment's own paging connections."""
+    links = environment.connections.filter(role=PAGING_ROLE).select_related("connection")
+    return [link.connection for link in links]
+
+
+def list_members(level: PageLevel, environment: Environment) -> list[Person]:
+    """Return whom an escalation level pages: the users now on call or, at the last level, the administrators."""
+    organisation_id = environment.organisation_id
+    if level in ON_CALL_LEVELS:
+        return [shift.person for shift in schedule.list_on_call(organisation_id) if shift.rotation.duty == level]
+    admin_roles = list_roles_with_permission(organisation_id, ADMINISTER, environment)
+    members = Person.objects.filter(organisation_id=organisation_id, active=True)
+    return list(members.filter(roles__slug__in=[role.slug for role in admin_roles]).distinct().order_by("name"))
+
+
+def has_channel(person: Person, environment: Environment) -> bool:
+    """Return whether at least one of the user's personal channels is set up for the environment."""
+    channels = RecipientChannels([person], environment, environment.organisation_id)
+    return bool(channels.list_labels(person) or channels.list_phone_channels(person))
+
+
+def has_access(viewer: Principal, environment: Environment) -> bool:
+    """Return whether the viewer may read the internal details of the environment's incidents."""
+    return can_see(viewer, environment) and bool(may(viewer, SEE_INTERNAL, environment))
+
+
+def can_see_page(viewer: Principal, page: Page) -> bool:
+    return has_access(viewer, page.environment) and has_access(viewer, page.incident.environment)

@@ -1,0 +1,8 @@
+"""Registers this app's callbacks with the hooks and signals of other modules."""
+
+from apps.incidents.merging import register_merge_handler
+from apps.paging import chat_acknowledgement, lifecycle
+from apps.providers.connections.webhooks import hook_received
+
+register_merge_handler(lifecycle.transfer_to_survivor)
+hook_received.connect(chat_acknowledgement.handle_webhook)

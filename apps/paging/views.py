@@ -1,0 +1,87 @@
+"""Views that acknowledge a page: from the incident, from the secret link in a message, and during a voice call."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from uuid import UUID
+
+from django import forms
+from django.contrib import messages
+from django.contrib.auth.decorators import login_not_required
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect, render
+from django.views.decorators.csrf import csrf_exempt
+from django.views.decorators.http import require_http_methods, require_POST
+
+from apps.accounts.models import Person
+from apps.accounts.requests import Request
+from apps.accounts.rest_api import get_or_404
+from apps.core.exceptions import NotFoundError
+from apps.paging import lifecycle, recipients, status
+from apps.paging.messages import describe_alert
+from apps.paging.models import Page
+from apps.paging.page_links import INVALID_LINK_MESSAGE, get_linked_notification
+from apps.status_pages.views.shared_links import add_privacy_headers
+
+
+class KeypressForm(forms.Form):
+    """The key that the recipient of a call pressed, under Twilio's field name. Valid only for 1."""
+
+    Digits = forms.ChoiceField(choices=[("1", "Acknowledge")])
+
+
+@dataclass(frozen=True)
+class PageLink:
+    """The page and recipient that a secret link identifies."""
+
+    page: Page
+    recipient: Person
+
+
+@require_POST
+def acknowledge_page(request: Request, pk: UUID) -> HttpResponse:
+    page = lifecycle.acknowledge(get_or_404(Page, request, pk=pk), by=request.person)
+    messages.success(request, status.describe_outcome(page))
+    return redirect(page.incident)
+
+
+@csrf_exempt  # the secret link authenticates the request, not a cookie
+@login_not_required
+@require_http_methods(["GET", "POST"])
+def page_link(request: HttpRequest, word: str) -> HttpResponse:
+    """Show a page to its recipient. Only a POST acknowledges it, because mail scanners open links."""
+    link = _open_link(word)
+    page = link.page
+    if request.method == "POST":
+        lifecycle.acknowledge(page, by=link.recipient)
+        return redirect("paging:page_link", word)
+    context = {
+        "page": page,
+        "recipient": link.recipient,
+        "alert_state": describe_alert(page),
+        "outcome": status.describe_outcome(page),
+    }
+    return add_privacy_headers(render(request, "paging/page.html", context))
+
+
+@csrf_exempt
+@login_not_required
+@require_POST
+def page_keypress(request: HttpRequest, word: str) -> HttpResponse:
+    """Acknowledge the page if the recipient of the call pressed 1, and return the spoken reply as TwiML."""
+    link = _open_link(word)
+    reply = "The page was not acknowledged."
+    if KeypressForm(request.POST).is_valid():
+        page = lifecycle.acknowledge(link.page, by=link.recipient)
+        reply = "The page is already closed." if page.resolved_at else "Acknowledged."
+    return HttpResponse(f"<Response><Say>{reply}</Say></Response>", content_type="text/xml")
+
+
+def _open_link(token: str) -> PageLink:
+    """Raises `NotFoundError` if the link is invalid or its recipient has lost access."""
+    notification = get_linked_notification(token)
+    assert notification.page is not None
+    assert notification.person is not None
+    if not recipients.can_see_page(notification.person, notification.page):
+        raise NotFoundError(INVALID_LINK_MESSAGE)
+    return PageLink(notification.page, notification.person)

@@ -1,0 +1,90 @@
+"""REST API for administering the public status page."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from ninja import Field, File, Router, Status
+from ninja.files import UploadedFile
+
+from apps.accounts import rest_api
+from apps.accounts.permission_codes import ADMINISTER
+from apps.accounts.permissions import may
+from apps.accounts.requests import Request
+from apps.deployments.models import Environment
+from apps.providers.models import Connection
+from apps.status_pages.api.schemas import StatusPageResponse
+from apps.status_pages.status_page import public_page
+from apps.status_pages.status_page.logo import MAX_LOGO_BYTES, remove_logo, set_logo
+
+router = Router(tags=["communications"])
+
+
+class StatusPageSettings(rest_api.Body):
+    """The complete status page configuration. Anything omitted is removed."""
+
+    open: bool = Field(description="Whether the page is publicly accessible")
+    introduction: Annotated[str, rest_api.Formerly("words")] = Field(
+        "", description="Introduction shown at the top of the page"
+    )
+    components: Annotated[dict[str, str], rest_api.Formerly("parts")] = Field(
+        {}, description="Map of environment ID to public component name, in display order"
+    )
+    email_connection: Annotated[str | None, rest_api.Formerly("mail")] = Field(
+        None, description="ID of the email connection for subscriber notifications. If null, subscriptions are disabled"
+    )
+
+
+@router.get("/status-page", response=StatusPageResponse, summary="Get status page settings")
+def get_status_page(request: Request) -> StatusPageResponse:
+    """`url` is the page's public URL, available while `open` is true."""
+    may(request.actor, ADMINISTER).raise_if_denied()
+    return StatusPageResponse.from_model(request.organisation)
+
+
+@router.put("/status-page", response=StatusPageResponse, summary="Update status page settings")
+def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageResponse:
+    """Replaces the configuration, except for the logo. Idempotent."""
+    rest_api.require_scope(request, rest_api.ADMIN)
+    component_names = {}
+    for environment_id, name in body.components.items():
+        # "parts" is the legacy name of `components`, which error responses still use.
+        environment = rest_api.resolve_reference(Environment, request, "parts", pk=environment_id)
+        component_names[environment.pk] = name
+    email_connection = None
+    if body.email_connection:
+        connections = Connection.objects.active_in(request.organisation)
+        email_connection = rest_api.resolve_reference(
+            connections, request, "email_connection", pk=body.email_connection
+        )
+
+    public_page.configure(
+        request.organisation,
+        by=request.actor,
+        open=body.open,
+        intro=body.introduction,
+        names=component_names,
+        mail=email_connection,
+    )
+    return StatusPageResponse.from_model(request.organisation)
+
+
+@router.post("/status-page/logo", response=StatusPageResponse, summary="Upload the status page logo")
+@rest_api.idempotent
+def upload_status_page_logo(
+    request: Request,
+    logo: UploadedFile | None = File(None),  # noqa: B008 # ninja idiom
+) -> StatusPageResponse:
+    """`multipart/form-data`: a PNG, JPEG or WebP image of up to 512 KB. Replaces the current logo."""
+    rest_api.require_scope(request, rest_api.ADMIN)
+    content = logo.read(MAX_LOGO_BYTES + 1) if logo else b""  # one extra byte, to detect an oversized file
+    set_logo(request.organisation, content, by=request.actor)
+    return StatusPageResponse.from_model(request.organisation)
+
+
+@router.delete("/status-page/logo", response={204: None}, summary="Remove the status page logo")
+def delete_status_page_logo(request: Request) -> Status:
+    """Idempotent."""
+    rest_api.require_scope(request, rest_api.ADMIN)
+    remove_logo(request.organisation, by=request.actor)
+    return Status(204, None)

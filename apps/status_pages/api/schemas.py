@@ -1,0 +1,232 @@
+"""Response schemas for status updates, the status page, maintenance and subscriptions."""
+
+from __future__ import annotations
+
+from typing import Annotated, Self
+from uuid import UUID
+
+from django.conf import settings
+from django.urls import reverse
+from django.utils import timezone
+from pydantic import Field
+
+from apps.accounts.models import Organisation
+from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.status_pages.models import Link, Maintenance, PendingUpdate, Subscription, Update
+from apps.status_pages.removed_references import get_maintenance_warning
+from apps.status_pages.status_page import public_page, shared_links
+from apps.status_pages.status_page.logo import get_logo_path
+from apps.timeline.models import Visibility
+
+
+class StatusUpdateResponse(ResponseSchema):
+    """A status update on an incident."""
+
+    id: UUID
+    incident: UUID
+    audience: Visibility
+    phase: str = Field(description="The incident state that the update announces")
+    subject: str | None = Field(description="Email subject, if the author set one")
+    text: str
+    channel: str | None = Field(description="Chat channel of an internal update")
+    author: str | None = Field(description="The author's name")
+    created_at: PreciseTimestamp
+    next_update_at: PreciseTimestamp | None
+    corrected_at: PreciseTimestamp | None
+    html_url: str
+
+    @classmethod
+    def from_model(cls, update: Update) -> Self:
+        return cls(
+            id=update.pk,
+            incident=update.incident_id,
+            audience=Visibility(update.audience),
+            phase=update.phase,
+            subject=update.subject or None,
+            text=update.text,
+            channel=update.channel or None,
+            author=update.author.name if update.author else None,
+            created_at=update.created_at,
+            next_update_at=update.next_update_at,
+            corrected_at=update.corrected_at,
+            html_url=settings.BASE_URL + update.incident.status_url,
+        )
+
+
+class PendingUpdateResponse(ResponseSchema):
+    """A status update that needs approval before it is published."""
+
+    id: UUID
+    incident: UUID
+    audience: Visibility
+    phase: str = Field(description="The incident state that the update announces")
+    subject: str | None = Field(description="Email subject, if the author set one")
+    text: str
+    author: str = Field(description="The author's name")
+    next_update_minutes: int | None
+    corrects: UUID | None = Field(description="ID of the update that this one corrects")
+    created_at: PreciseTimestamp
+    approval: UUID = Field(description="ID of the approval request")
+    state: str = Field(description="State of the approval request")
+    expires_at: PreciseTimestamp
+    html_url: str
+
+    @classmethod
+    def from_model(cls, update: PendingUpdate) -> Self:
+        return cls(
+            id=update.pk,
+            incident=update.incident_id,
+            audience=Visibility(update.audience),
+            phase=update.phase,
+            subject=update.subject or None,
+            text=update.text,
+            author=update.author.name,
+            next_update_minutes=update.next_update_minutes,
+            corrects=update.corrects_id,
+            created_at=update.created_at,
+            approval=update.approval_request_id,
+            state=update.approval_request.state,
+            expires_at=update.approval_request.expires_at,
+            html_url=settings.BASE_URL + reverse("status_pages:pending_updates", args=[update.incident_id]),
+        )
+
+
+class StatusPageExclusionResponse(ResponseSchema):
+    """A decision not to publish an incident."""
+
+    incident: UUID
+    reason: str
+    at: PreciseTimestamp
+
+
+class IncidentSubscriptionResponse(ResponseSchema):
+    """Your email subscription to one incident."""
+
+    id: UUID
+    address: str
+    url: str = Field(description="The unsubscribe page")
+
+
+class SubscriberResponse(ResponseSchema):
+    """An email subscription to the status page, or to one incident."""
+
+    id: UUID
+    address: str
+    incident: UUID | None
+    components: Annotated[list[str], Formerly("parts")] = Field(
+        description="Names of the components that the subscriber selected"
+    )
+    state: str = Field(description="`waiting` (unconfirmed), `heard` (active) or `paused`")
+    requested_at: Annotated[PreciseTimestamp, Formerly("asked_at")] = Field(
+        description="When the subscription was requested"
+    )
+    confirmed_at: PreciseTimestamp | None
+    pause_reason: Annotated[str, Formerly("paused_because")]
+
+    @classmethod
+    def from_model(cls, subscription: Subscription) -> Self:
+        return cls(
+            id=subscription.pk,
+            address=subscription.email,
+            incident=subscription.incident_id,
+            components=[selection.component.name for selection in subscription.components.all()],
+            state=subscription.state,
+            requested_at=subscription.requested_at,
+            confirmed_at=subscription.confirmed_at,
+            pause_reason=subscription.pause_reason,
+        )
+
+
+class ShareLinkResponse(ResponseSchema):
+    """A link to an incident's status timeline that needs no account."""
+
+    id: UUID
+    incident: UUID
+    audience: Visibility
+    url: str | None = Field(description="Null once the link has expired or been revoked")
+    created_at: PreciseTimestamp
+    expires_at: PreciseTimestamp | None
+    revoked_at: PreciseTimestamp | None
+
+    @classmethod
+    def from_model(cls, link: Link) -> Self:
+        is_expired_or_revoked = link.over
+        return cls(
+            id=link.pk,
+            incident=link.incident_id,
+            audience=Visibility(link.audience),
+            url=None if is_expired_or_revoked else shared_links.get_url(link),
+            created_at=link.created_at,
+            expires_at=link.expires_at,
+            revoked_at=link.revoked_at,
+        )
+
+
+class StatusPageResponse(ResponseSchema):
+    """The status page configuration."""
+
+    open: bool = Field(description="Whether the page is publicly accessible")
+    introduction: Annotated[str, Formerly("words")] = Field(description="Introduction shown at the top of the page")
+    components: Annotated[dict[str, str], Formerly("parts")] = Field(
+        description="Map of environment ID to public component name, in display order"
+    )
+    email_connection: Annotated[UUID | None, Formerly("mail")] = Field(
+        description="ID of the email connection for subscriber notifications"
+    )
+    logo_url: str | None
+    url: str
+
+    @classmethod
+    def from_model(cls, organisation: Organisation) -> Self:
+        page, component_names = public_page.get_configuration(organisation)
+        logo_path = get_logo_path(organisation)
+        return cls(
+            open=page.open,
+            introduction=page.intro,
+            components={str(environment_id): name for environment_id, name in component_names.items()},
+            email_connection=page.mail_id,
+            logo_url=settings.BASE_URL + logo_path if logo_path else None,
+            url=settings.BASE_URL + reverse("status_pages:public", args=[organisation.slug]),
+        )
+
+
+class MaintenanceResponse(ResponseSchema):
+    """Scheduled maintenance, as announced on the status page."""
+
+    id: UUID
+    title: str
+    text: str
+    state: str = Field(description="`ahead`, `under_way`, `over` or `cancelled`")
+    starts_at: PreciseTimestamp
+    ends_at: PreciseTimestamp
+    components: Annotated[list[str], Formerly("parts")] = Field(
+        description="Names of the affected status page components"
+    )
+    window: UUID | None = Field(description="ID of the release window that it was created from")
+    warning: str = Field(description="Set if it has not ended, and a component is archived or none is left")
+    cancelled_at: PreciseTimestamp | None
+    html_url: str
+
+    @classmethod
+    def from_model(cls, maintenance: Maintenance) -> Self:
+        page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
+        return cls(
+            id=maintenance.pk,
+            title=maintenance.title,
+            text=maintenance.text,
+            state=maintenance.stage(timezone.now()),
+            starts_at=maintenance.starts_at,
+            ends_at=maintenance.ends_at,
+            components=[affected.component.name for affected in maintenance.components.all()],
+            window=maintenance.window_id,
+            warning=get_maintenance_warning(maintenance),
+            cancelled_at=maintenance.cancelled_at,
+            html_url=f"{page_url}#maintenance-{maintenance.pk}",
+        )
+
+
+class PendingMaintenanceResponse(ResponseSchema):
+    """A maintenance announcement that needs approval before it is published."""
+
+    approval: UUID = Field(description="ID of the approval request")
+    html_url: str

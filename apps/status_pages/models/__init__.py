@@ -1,0 +1,33 @@
+"""Models for status updates, the status page, maintenance and subscriptions."""
+
+from apps.status_pages.models.maintenance import Maintenance, MaintenanceComponent, PendingMaintenance
+from apps.status_pages.models.recipients import (
+    NotifiedIncident,
+    NotifiedRecipient,
+    NotifiedStatus,
+    SubscribedComponent,
+    Subscription,
+)
+from apps.status_pages.models.status_page import Component, DailyCheckSummary, StatusPage, StatusPageLogo
+from apps.status_pages.models.updates import Link, PendingUpdate, PublicUpdateWaiver, Route, RouteTiming, Update
+
+__all__ = [
+    "Component",
+    "DailyCheckSummary",
+    "Link",
+    "Maintenance",
+    "MaintenanceComponent",
+    "NotifiedIncident",
+    "NotifiedRecipient",
+    "NotifiedStatus",
+    "PendingMaintenance",
+    "PendingUpdate",
+    "PublicUpdateWaiver",
+    "Route",
+    "RouteTiming",
+    "StatusPage",
+    "StatusPageLogo",
+    "SubscribedComponent",
+    "Subscription",
+    "Update",
+]

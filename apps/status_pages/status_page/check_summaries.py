@@ -1,0 +1,59 @@
+"""Rolls up the synthetic checks of status page components into one row per day."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time
+
+from django.db.models import OuterRef, Subquery, Sum
+from django.db.models.functions import TruncDate
+
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
+from apps.health.models import ProbeRound
+from apps.status_pages.models import Component, DailyCheckSummary
+from apps.status_pages.status_page.components import HISTORY_PERIOD
+
+
+@periodic_task("summarise synthetic checks", interval_seconds=900)
+def summarise_checks() -> int:
+    """Update each component's summaries from its latest one onwards, and delete expired ones. Idempotent.
+
+    Returns the number of rows written.
+    """
+    oldest_date = (database_now() - HISTORY_PERIOD).date()
+    DailyCheckSummary.objects.filter(date__lt=oldest_date).delete()
+    summaries = DailyCheckSummary.objects.filter(environment=OuterRef("environment")).order_by("-date")
+    components = Component.objects.select_related("organisation", "environment").annotate(
+        latest_date=Subquery(summaries.values("date")[:1])
+    )
+    row_counts = process_each(components, lambda row: _summarise_component(row, row.latest_date or oldest_date))
+    return sum(row_counts)
+
+
+def _summarise_component(component: Component, since: date) -> int:
+    """Upsert the component's daily totals of health probe requests and failures. Return the number of days written."""
+    zone = get_organisation_time_zone(component.organisation)
+    rounds = ProbeRound.objects.filter(
+        environment=component.environment_id, at__gte=datetime.combine(since, time.min, zone), requests__gt=0
+    )
+    totals = rounds.values_list(TruncDate("at", tzinfo=zone)).annotate(Sum("requests"), Sum("failures"))
+    summaries = [
+        DailyCheckSummary(
+            organisation_id=component.organisation_id,
+            environment_id=component.environment_id,
+            date=day,
+            requests=requests,
+            failures=failures,
+            error_threshold_percent=component.environment.error_limit_percent,
+        )
+        for day, requests, failures in totals
+    ]
+    DailyCheckSummary.objects.bulk_create(
+        sorted(summaries, key=lambda summary: summary.date),  # one lock order for concurrent workers
+        update_conflicts=True,
+        unique_fields=["environment", "date"],
+        update_fields=["requests", "failures"],
+    )
+    return len(summaries)

@@ -1,0 +1,94 @@
+"""Current status of status page components.
+
+A component is shown as operational only if a recent measurement confirms it and it has no open incident. Published
+incidents take precedence, then maintenance, then the synthetic check. Without confirmation, the page shows "Unknown"
+and the time of the last healthy measurement.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import chain
+from uuid import UUID
+
+from apps.health.status import Health, get_health_by_environment
+from apps.incidents import scope
+from apps.incidents.environment_status import OPERATIONAL, get_statuses_by_incident
+from apps.incidents.models import Incident
+from apps.status_pages.models import Component, Maintenance
+from apps.status_pages.updates.incident_status import WORST_FIRST
+from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents
+
+HISTORY_DAYS = 90
+HISTORY_PERIOD = timedelta(days=HISTORY_DAYS)
+
+
+@dataclass(frozen=True)
+class ComponentStatus:
+    """A component's current state.
+
+    `confirmed_at` is the last healthy measurement, set only if the current state is unknown.
+    """
+
+    environment_id: UUID
+    name: str
+    state: str
+    confirmed_at: datetime | None = None
+
+
+def list_component_statuses(
+    components: Sequence[Component],
+    open_incidents: Sequence[Incident],
+    active_maintenance: Sequence[Maintenance],
+    now: datetime,
+) -> list[ComponentStatus]:
+    """Return each component's status, from published `open_incidents` and maintenance, or else from health checks."""
+    unannounced_ids = _find_unannounced_environment_ids(components)
+    incident_states: dict[UUID, set[str]] = defaultdict(set)
+    for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
+        incident_states[status.affected.environment_id].add(status.state)
+    health_by_environment = get_health_by_environment([component.environment for component in components], now)
+    maintenance_ids = {link.component_id for maintenance in active_maintenance for link in maintenance.components.all()}
+
+    statuses = []
+    for component in components:
+        # Ignore an incident's claim that the component has recovered: only health checks can show that it works.
+        states = incident_states[component.environment_id] - {OPERATIONAL}
+        if component.pk in maintenance_ids:
+            states.add("maintenance")
+        health = health_by_environment[component.environment_id]
+        if states:
+            worst_state = next(state for state in WORST_FIRST if state in states)
+            statuses.append(ComponentStatus(component.environment_id, component.name, worst_state))
+        elif component.environment_id in unannounced_ids:
+            # An unpublished incident is not disclosed, but it rules out "working".
+            statuses.append(ComponentStatus(component.environment_id, component.name, "unknown"))
+        else:
+            statuses.append(_get_status_from_health(component, health))
+    return statuses
+
+
+def _get_status_from_health(component: Component, health: Health) -> ComponentStatus:
+    """Return "working" if recent measurements are within their thresholds, otherwise "unknown"."""
+    if health.state == "in_order":
+        return ComponentStatus(component.environment_id, component.name, "working")
+    last_healthy_at = None
+    if health.state == "unmeasured":  # no recent data, but an older measurement can show when it last worked
+        measurement = health.primary_measurement
+        if measurement and measurement.is_within_threshold:
+            last_healthy_at = measurement.at
+    return ComponentStatus(component.environment_id, component.name, "unknown", last_healthy_at)
+
+
+def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UUID]:
+    """Return the IDs of the environments that are still affected by an incident that is not published."""
+    incidents = get_unannounced_incidents([component.environment_id for component in components])
+    environment_ids = set()
+    for incident in incidents.prefetch_related("affected_environments"):
+        for affected in scope.list_affected(incident):
+            if affected.recovered_at is None:
+                environment_ids.add(affected.environment_id)
+    return environment_ids

@@ -1,0 +1,75 @@
+"""Plain-text subscriber emails, and the signed URLs for managing a subscription."""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from uuid import UUID
+
+from django.conf import settings
+from django.core.signing import BadSignature, Signer
+from django.urls import reverse
+
+from apps.core.exceptions import NotFoundError
+from apps.notifications.time_format import format_local_time
+from apps.status_pages import status_labels
+from apps.status_pages.models import Subscription, Update
+from apps.status_pages.status_labels import MessageText
+
+
+def build_confirmation_email(subscription: Subscription) -> MessageText:
+    """Return the subject and body of the opt-in email, which explains that it can safely be ignored.
+
+    An already confirmed subscriber only gets a link to their subscription page.
+    """
+    incident = subscription.incident
+    topic = status_labels.ABOUT_INCIDENT.format(title=incident.title) if incident else status_labels.ABOUT_ALL
+    placeholders = {"name": subscription.organisation.name, "about": topic, "page": get_subscription_url(subscription)}
+    if subscription.confirmed_at:
+        subject, body = status_labels.ALREADY_SUBSCRIBED_SUBJECT, status_labels.ALREADY_SUBSCRIBED_BODY
+    else:
+        subject, body = status_labels.CONFIRMATION_SUBJECT, status_labels.CONFIRMATION_BODY
+    return MessageText(subject.format(**placeholders), body.format(**placeholders))
+
+
+def build_update_email(update: Update, page_url: str) -> MessageText:
+    """Return the subject and body for an update. The sender adds each recipient's unsubscribe link."""
+    incident = update.incident
+    organisation = incident.organisation
+    posted_time = format_local_time(organisation, update.created_at)
+    paragraphs = [f"{organisation.name}, {posted_time}", update.text]
+    if update.next_update_at:
+        next_update_time = format_local_time(organisation, update.next_update_at)
+        paragraphs.append(status_labels.EMAIL_NEXT_UPDATE.format(time=next_update_time))
+    if page_url:
+        paragraphs.append(status_labels.EMAIL_STATUS_PAGE.format(page=page_url))
+    body = "\n\n".join(filter(None, paragraphs))
+    return MessageText(update.headline, body)
+
+
+SIGNER = Signer(salt="communications.subscription", sep=".")
+
+
+INVALID_LINK_MESSAGE = status_labels.LINK_INVALID.format(source="email")
+
+
+def get_subscription_url(subscription: Subscription) -> str:
+    return settings.BASE_URL + reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
+
+
+def get_subscription_token(subscription: Subscription) -> str:
+    """Return the signed token that identifies the subscription in its URL."""
+    return SIGNER.sign(urlsafe_b64encode(subscription.pk.bytes).rstrip(b"=").decode())
+
+
+def find_subscription(token: str) -> Subscription | None:
+    """Return the token's subscription, or None if it was deleted. Raises NotFoundError for an invalid token."""
+    queryset = Subscription.objects.select_related("organisation", "incident")
+    return queryset.filter(pk=parse_subscription_token(token)).first()
+
+
+def parse_subscription_token(token: str) -> UUID:
+    """Verify the token and return its subscription id, which may no longer exist. Raises NotFoundError."""
+    try:
+        return UUID(bytes=urlsafe_b64decode(SIGNER.unsign(token) + "=="))
+    except (BadSignature, ValueError):
+        raise NotFoundError(INVALID_LINK_MESSAGE, says=INVALID_LINK_MESSAGE) from None

@@ -1,0 +1,330 @@
+"""Emails updates to subscribers in batches of 100, each recipient with a personal unsubscribe link.
+
+Email addresses belong to subscriptions. A notice keeps a copy only until its delivery is final.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import F, Q, QuerySet, Sum
+from django.urls import reverse
+
+from apps.accounts.visibility import can_see
+from apps.core.clock import database_now
+from apps.deployments.models import Environment
+from apps.incidents import scope
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
+from apps.notifications.formats import is_email_provider
+from apps.notifications.models import Notification
+from apps.notifications.outbox import enqueue
+from apps.providers import registry
+from apps.providers.models import Connection
+from apps.status_pages import events
+from apps.status_pages.models import Component, Link, NotifiedStatus, StatusPage, Subscription, Update
+from apps.status_pages.status_labels import MessageText
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.subscribers import email_texts, past_recipients, subscriptions
+from apps.status_pages.subscribers.email_texts import get_subscription_url
+from apps.status_pages.updates.posting import list_receiving_audiences
+from apps.status_pages.updates.resolution import get_resolution_text
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.inbound_events import SupportsBounceReports
+from rollback_portal.sdk.contract import Outcome, OutcomeKind
+from rollback_portal.sdk.outcomes import get_cause
+from rollback_portal.sdk.shared.emails import normalise_email, normalise_emails
+
+REASON_PREFIX = "subscribers:"  # starts the `reason` of subscriber notices
+BATCH_SIZE = 100  # recipients per notice
+BAD_RECIPIENT_STATUSES = (None, 400, 422)  # one bad address fails the batch, locally or at the provider
+FINAL_RECIPIENT_STATUSES = ("taken", "gone", "rejected")  # accepted, nonexistent or rejected, so never retried
+
+
+@transaction.atomic
+def email_subscribers(update: Update) -> int:
+    """Queue emails about a status update, and return the number of subscribers that this call queued them for."""
+    unsent = Update.objects.select_for_update(of=("self",), skip_locked=True).filter(pk=update.pk, mailed_at=None)
+    locked_update = unsent.select_related("incident__organisation").first()
+    if locked_update is None:  # already handled, or another worker is handling it
+        return 0
+    Update.objects.filter(pk=locked_update.pk).update(mailed_at=database_now())
+    connection = subscriptions.get_email_connection(locked_update.incident.organisation)
+    if connection is None:  # email is not set up, so the update is skipped rather than sent later
+        return 0
+    recipients = list_followers(locked_update.incident, locked_update.audience)
+
+    recipients_by_url: dict[str, list[Subscription]] = defaultdict(list)
+    for subscription in recipients:
+        page_url = _get_status_url(locked_update, subscription)
+        recipients_by_url[page_url].append(subscription)
+    for page_url, page_recipients in recipients_by_url.items():
+        message = email_texts.build_update_email(locked_update, page_url)
+        enqueue_batches(connection, message, page_recipients, key=str(locked_update.pk), update=locked_update)
+    past_recipients.record_update(locked_update, recipients)
+
+    recipient_count = len(recipients) + _resolve_for_past_subscribers(connection, locked_update)
+    if recipient_count:
+        count_text = "1 subscriber" if recipient_count == 1 else f"{recipient_count} subscribers"
+        record_event(
+            events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
+        )
+    return recipient_count
+
+
+def _resolve_for_past_subscribers(connection: Connection, update: Update) -> int:
+    """Announce the resolution to those who were emailed about the incident but no longer get its updates.
+
+    The incident may have left the status page, so they get a generic text and the title from their last email instead
+    of the update's content. Returns the number of recipients.
+    """
+    if update.phase != IncidentState.RESOLVED:
+        return 0
+    subscribers_by_title = defaultdict(list)
+    for last_message in past_recipients.list_past_recipients(update.incident):
+        if last_message.status == NotifiedStatus.ENDED:  # they already know that it is resolved
+            continue
+        recipient = last_message.recipient
+        if isinstance(recipient, Subscription) and _is_in_audience(recipient, update):
+            subscribers_by_title[last_message.title].append(recipient)
+    for title, subscribers in subscribers_by_title.items():
+        message = MessageText(f"{update.phase_label}: {title}", get_resolution_text(update.incident))
+        enqueue_batches(connection, message, subscribers, key=str(update.pk), update=update)
+        past_recipients.record_message(
+            update.incident, subscribers, NotifiedStatus.ENDED, title=title, notified_at=update.created_at
+        )
+    return sum(len(subscribers) for subscribers in subscribers_by_title.values())
+
+
+def _is_in_audience(subscription: Subscription, update: Update) -> bool:
+    audience = subscription.link.audience if subscription.link else Visibility.PUBLIC  # an expired link still counts
+    return audience in list_receiving_audiences(update.audience) and can_still_view(subscription, update.incident)
+
+
+def enqueue_batches(
+    connection: Connection,
+    message: MessageText,
+    recipients: Sequence[Subscription],
+    key: str,
+    update: Update | None = None,
+    incident: Incident | None = None,
+) -> int:
+    """Queue a message for subscribers in batches, and return how many batches were not already queued under `key`.
+
+    Pass the status `update` that the message announces or, for any other message about an incident, the `incident`.
+    """
+    subject, text = message
+    queued_count = 0
+    for start in range(0, len(recipients), BATCH_SIZE):
+        batch = recipients[start : start + BATCH_SIZE]
+        queued_count += enqueue(  # returns 1, or 0 for a duplicate
+            connection,
+            text,
+            reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",  # the deduplication key
+            scopes=(),
+            incident=update.incident if update else incident,
+            update=update,
+            subject=subject,
+            recipients=[subscription.email for subscription in batch],
+            unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
+            subscribers=len(batch),
+        )
+    return queued_count
+
+
+def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> list[Subscription]:
+    """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address."""
+    queryset = _get_subscriptions(incident, audience, scope.get_environment_ids(incident))
+    queryset = queryset.select_related("link", "person")
+    followers_by_email: dict[str, Subscription] = {}
+    # If an address has several subscriptions, prefer one to the incident over one to the whole page.
+    for subscription in queryset.order_by("email", F("incident").desc(nulls_last=True)):
+        if can_still_view(subscription, incident):
+            followers_by_email.setdefault(subscription.email, subscription)
+    return list(followers_by_email.values())
+
+
+def get_follower_emails(incident: Incident, environments: Sequence[Environment]) -> set[str]:
+    """Return the addresses subscribed to the incident in these environments.
+
+    A subscriber with a user account counts only if they can see at least one of the environments.
+    """
+    followers = _get_subscriptions(incident, Visibility.PUBLIC, [environment.pk for environment in environments])
+    emails = set(followers.filter(person=None).order_by().values_list("email", flat=True))
+    for subscription in followers.exclude(person=None).select_related("person"):
+        person = subscription.person
+        if person and any(can_see(person, environment) for environment in environments):
+            emails.add(subscription.email)
+    return emails
+
+
+def _get_subscriptions(incident: Incident, audience: str, environment_ids: Sequence[UUID]) -> QuerySet[Subscription]:
+    queryset = Subscription.objects.filter(organisation_id=incident.organisation_id, paused_at=None)
+    return queryset.filter(_build_subscriber_filter(incident, audience, environment_ids), confirmed_at__isnull=False)
+
+
+def _build_subscriber_filter(incident: Incident, audience: str, environment_ids: Sequence[UUID]) -> Q:
+    """Match the subscriptions that follow the incident and belong to the audience."""
+    link_audiences = list_receiving_audiences(audience)
+    of_incident = build_incident_filter(incident.pk)  # also matches the incidents merged into this one
+    active_links = shared_links.filter_active(Link.objects.filter(of_incident, audience__in=link_audiences))
+    condition = of_incident & Q(link__in=active_links)  # subscribed through a share link
+    if audience != Visibility.INTERNAL:
+        condition |= of_incident & Q(person__isnull=False)  # subscribed from a user account
+    if audience == Visibility.PUBLIC:
+        condition |= _build_page_subscriber_filter(incident, environment_ids)
+    return condition
+
+
+def _build_page_subscriber_filter(incident: Incident, environment_ids: Sequence[UUID]) -> Q:
+    """Return a filter for status page subscribers. It matches none unless the page is open and shows the incident."""
+    components = Component.objects.filter(environment__in=environment_ids)
+    is_page_open = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True).exists()
+    if not is_page_open or not components.exists():
+        return Q(pk__in=[])
+    follows_component = subscriptions.build_component_filter(components)
+    subscribed_on_page = Q(link=None, person=None)  # not through a share link or an account
+    follows_incident = build_incident_filter(incident.pk)
+    follows_page = Q(incident=None) & follows_component
+    return subscribed_on_page & (follows_incident | follows_page)
+
+
+def can_still_view(subscription: Subscription, incident: Incident) -> bool:
+    """Return False if the subscriber has an account that can no longer view the incident."""
+    return subscription.person is None or (subscription.person.active and can_see(subscription.person, incident))
+
+
+def _get_status_url(update: Update, subscription: Subscription) -> str:
+    """Return the status page URL for this subscriber, or an empty string if their share link is no longer valid."""
+    if subscription.link:
+        invalid_reason = subscription.link.over  # "revoked", "expired" or ""
+        return "" if invalid_reason else shared_links.get_url(subscription.link)
+    if subscription.person:  # subscribed from a user account
+        return settings.BASE_URL + update.incident.status_url
+    slug = update.incident.organisation.slug
+    return f"{settings.BASE_URL}{reverse('status_pages:public', args=[slug])}#incident-{update.incident_id}"
+
+
+def prepare_retry(notification: Notification, outcome: Outcome) -> None:
+    """Remove the recipients that the server has accepted or permanently rejected, so that a retry skips them."""
+    _pause_unknown_mailboxes(notification, outcome)
+    emails_to_skip: set[str] = set()
+    emails_by_status = outcome.evidence
+    for status in FINAL_RECIPIENT_STATUSES:
+        emails_to_skip.update(normalise_emails(emails_by_status.get(status)))
+    if not emails_to_skip:
+        return
+    # `recipients` and `unsubscribe_urls` are parallel lists.
+    remaining_indexes = [
+        index for index, email in enumerate(notification.recipients) if normalise_email(email) not in emails_to_skip
+    ]
+    if notification.unsubscribe_urls:
+        notification.unsubscribe_urls = [notification.unsubscribe_urls[index] for index in remaining_indexes]
+    notification.recipients = [notification.recipients[index] for index in remaining_indexes]
+
+
+def is_sender_rejection(notification: Notification, outcome: Outcome) -> bool:
+    """Return whether a bulk email failed because of the sending account's quota, permissions or credentials.
+
+    An operator can fix these, so the caller retries the email.
+    """
+    connection = notification.connection
+    cause = get_cause(outcome)
+    if notification.person_id:
+        # An email to one user, such as an approver, fails immediately, so that responders contact them another way.
+        return False
+    if connection is None or not is_email_provider(connection.provider):
+        return False
+    return cause is not None and cause.is_fixable
+
+
+def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
+    """Clean up a batch of subscriber emails after its last attempt. Return whether to log it as a failure."""
+    should_log = False
+    may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
+    has_several_recipients = notification.subscribers > 1  # `subscribers` is the batch's size
+    if may_have_bad_address and has_several_recipients and not is_sender_rejection(notification, outcome):
+        _split_batch(notification)  # retry each half, to isolate the bad address
+    elif outcome.kind is not OutcomeKind.SUCCEEDED:
+        should_log = _is_first_failed_batch(notification)  # log one failure per update, not one per batch
+
+    _pause_unknown_mailboxes(notification, outcome)
+    _erase_addresses(notification)
+    return should_log
+
+
+def _is_first_failed_batch(notification: Notification) -> bool:
+    """Return True if the batch belongs to a status update that has no other failed batch."""
+    if not notification.update_id:
+        return False
+    failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
+    return not failed_batches.exclude(pk=notification.pk).exists()
+
+
+def _erase_addresses(notification: Notification) -> None:
+    for email in notification.recipients:
+        notification.last_error = notification.last_error.replace(email, "[redacted]")
+    notification.recipients = []
+    notification.unsubscribe_urls = []
+
+
+def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
+    """Count an incident's subscriber emails by state, with all pending ones under "on_its_way"."""
+    # Each notification is a batch of emails, and `subscribers` is its size.
+    batches = Notification.objects.filter(incident=incident_id, subscribers__gt=0)
+    counts = dict(batches.order_by("state").values_list("state").annotate(mails=Sum("subscribers")))
+    pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)
+    if not counts and not pending_count:
+        return {}
+    return {**counts, "on_its_way": pending_count}
+
+
+def handle_webhook(
+    sender: object, *, connection: Connection, event: str, payload: dict[str, Any], **kwargs: object
+) -> None:
+    """Pause the subscriptions of addresses for which the email provider reports a bounce or complaint."""
+    provider = registry.get_provider(connection.provider)
+    if not isinstance(provider, SupportsBounceReports):
+        return
+    if undeliverable := provider.undeliverable(event, payload):
+        _, _, event_name = event.rpartition(".")
+        subscriptions.pause(connection.organisation_id, undeliverable, f"Reported by {provider.name}: {event_name}")
+
+
+def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> None:
+    """Pause the subscriptions of the addresses that the mail server reported as nonexistent ("gone")."""
+    if not notification.subscribers:  # not a batch of subscriber emails
+        return
+    if unknown_emails := outcome.evidence.get("gone"):
+        subscriptions.pause(
+            notification.organisation_id, unknown_emails, "The mail server reported that this address does not exist"
+        )
+
+
+def _split_batch(notification: Notification) -> None:
+    """Requeue a batch of subscriber emails as two halves. The caller must save `notification`."""
+    middle = len(notification.recipients) // 2
+    halves_by_suffix = {"a": slice(None, middle), "b": slice(middle, None)}
+    for suffix, half in halves_by_suffix.items():
+        batch = notification.recipients[half]
+        deduplication_key = f"{notification.reason}{suffix}"
+        enqueue(
+            notification.required_connection,
+            notification.text,
+            reason=deduplication_key,
+            scopes=(),
+            incident=notification.incident,
+            update=notification.update,
+            subject=notification.subject,
+            recipients=batch,
+            unsubscribe_urls=notification.unsubscribe_urls[half],
+            subscribers=len(batch),
+        )
+    notification.subscribers = 0  # otherwise the delivery totals would count these recipients twice

@@ -1,0 +1,126 @@
+"""Notifies subscribers and routes when maintenance is announced, changes, ends or no longer applies to them."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models.functions import Now
+from django.urls import reverse
+
+from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
+from apps.status_pages import status_labels
+from apps.status_pages.maintenance.calendar import format_announcement
+from apps.status_pages.models import (
+    Maintenance,
+    NotifiedRecipient,
+    NotifiedStatus,
+    Route,
+    RouteTiming,
+    StatusPage,
+    Subscription,
+)
+from apps.status_pages.status_labels import MessageText
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.subscribers.notices import Notice, send_message, send_notice
+from apps.status_pages.subscribers.past_recipients import (
+    Recipient,
+    get_destinations,
+    list_past_recipients,
+)
+
+MAX_END_AGE = timedelta(days=1)
+
+WITHDRAWN = Notice(NotifiedStatus.WITHDRAWN, status_labels.WITHDRAWN, status_labels.MAINTENANCE_WITHDRAWN_BODY)
+CANCELLED = Notice(NotifiedStatus.ENDED, status_labels.MAINTENANCE_CANCELLED, status_labels.MAINTENANCE_CANCELLED_BODY)
+ENDED = Notice(NotifiedStatus.ENDED, status_labels.MAINTENANCE_ENDED, status_labels.MAINTENANCE_ENDED_BODY)
+
+
+def get_unannounced_maintenance() -> QuerySet[Maintenance]:
+    """Return the maintenance windows whose latest revision has not been sent."""
+    return Maintenance.objects.exclude(notified_revision=F("revision"))
+
+
+@periodic_task("announce maintenance", interval_seconds=5, due=[get_unannounced_maintenance])
+def notify_of_maintenance() -> int:
+    """Queue notices for each maintenance whose latest revision has not been sent. Return the number queued."""
+    return sum(process_each(get_unannounced_maintenance().values_list("pk", flat=True), _reconcile))
+
+
+def get_maintenance_to_reconcile() -> QuerySet[Maintenance]:
+    """Return the maintenance windows that have ended but that someone still expects."""
+    expecting = NotifiedRecipient.objects.filter(maintenance=OuterRef("pk"), status=NotifiedStatus.AFFECTED)
+    return Maintenance.objects.filter(Exists(expecting), cancelled_at=None, ends_at__range=(Now() - MAX_END_AGE, Now()))
+
+
+@periodic_task("notify past maintenance recipients", interval_seconds=30, due=[get_maintenance_to_reconcile])
+def notify_past_recipients() -> int:
+    """Queue notices for maintenance that has reached its end time. Return the number queued."""
+    return sum(process_each(get_maintenance_to_reconcile().values_list("pk", flat=True), _reconcile))
+
+
+@transaction.atomic
+def _reconcile(maintenance_id: UUID) -> int:
+    """Bring every recipient up to date on planned maintenance. Return the number of messages queued."""
+    lockable_rows = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
+    maintenance = lockable_rows.filter(pk=maintenance_id).first()
+    if maintenance is None:  # locked by another transaction
+        return 0
+    final_notice = _get_final_notice(maintenance)  # CANCELLED, ENDED, or None if it is still going ahead
+    is_revised = maintenance.notified_revision != maintenance.revision
+    if not is_revised and not final_notice:
+        return 0
+    Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
+    recipients: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)] if is_revised else []
+
+    # Announce the new revision, provided that the status page is public.
+    queued_count = 0
+    if recipients and StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
+        status = NotifiedStatus.ENDED if final_notice else NotifiedStatus.AFFECTED
+        message = _build_message(maintenance, has_ended=final_notice is ENDED)
+        queued_count = send_message(maintenance, message, recipients, status, title=maintenance.title)
+
+    # Correct earlier announcements: the maintenance is over, or no longer affects the recipient.
+    still_expecting = [past for past in list_past_recipients(maintenance) if past.status == NotifiedStatus.AFFECTED]
+    if final_notice:
+        return queued_count + send_notice(maintenance, final_notice, still_expecting)
+    current_destinations = get_destinations(recipients)
+    no_longer_affected = [past for past in still_expecting if past.destination not in current_destinations]
+    return queued_count + send_notice(maintenance, WITHDRAWN, no_longer_affected)
+
+
+def _get_final_notice(maintenance: Maintenance) -> Notice | None:
+    if maintenance.cancelled_at:
+        return CANCELLED
+    return ENDED if maintenance.ends_at <= database_now() else None
+
+
+def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
+    page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
+    title, body = format_announcement(maintenance)
+    if has_ended:
+        title = f"{ENDED.label}: {maintenance.title}"
+    return MessageText(title, f"{body}\n\n{page_url}#maintenance-{maintenance.pk}")
+
+
+def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
+    """Return the status page subscriptions that follow at least one affected component."""
+    affected_components = maintenance.components.values("component")
+    queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
+    queryset = queryset.filter(subscriptions.build_component_filter(affected_components), confirmed_at__isnull=False)
+    return queryset.order_by("email")
+
+
+def _list_routes(maintenance: Maintenance) -> list[Route]:
+    """Return the notification rules that match the maintenance. A client's rules receive only incidents."""
+    services = maintenance.components.values("component__environment__service")
+    candidates = Route.objects.filter(
+        organisation_id=maintenance.organisation_id, retired_at=None, timing=RouteTiming.AT_ONCE
+    )
+    candidates = candidates.filter(Q(service=None) | Q(service__in=services), client=None).select_related("connection")
+    return list(candidates)

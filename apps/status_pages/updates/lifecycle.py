@@ -1,0 +1,106 @@
+"""Status update lifecycle: post an update to an audience and track when the next one is due."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from django.db import transaction
+from django.db.models.functions import Now
+
+from apps.accounts.actors import Principal
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.outdated_requests import lock_rules_shared
+from apps.core.exceptions import InvalidInputError
+from apps.deployments import validation
+from apps.incidents.models import Incident
+from apps.incidents.plain_text import clean_text
+from apps.incidents.states import IncidentState
+from apps.status_pages import events
+from apps.status_pages.models import Update
+from apps.status_pages.permissions import may_post_update, may_write_update
+from apps.status_pages.updates import approval, fact_check
+from apps.status_pages.updates.posting import get_next_update_at, lock_incident, publish_update
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Event, Visibility
+
+MAX_TEXT_LENGTH = 4000
+MAX_SUBJECT_LENGTH = 200
+MAX_CHANNEL_LENGTH = 80
+DEDUPLICATION_WINDOW = timedelta(seconds=30)
+
+
+@transaction.atomic
+def post_update(
+    incident: Incident,
+    *,
+    by: Principal,
+    audience: str,  # internal, stakeholder or public
+    text: str,
+    next_update_minutes: int | None = None,  # when the next external update is due; None clears that time
+    phase: str | None = None,  # defaults to the incident's state
+    channel: str = "",  # a chat channel to post an internal update in as well
+    subject: str = "",
+) -> Update | ApprovalRequest:
+    """Post a status update or, if a rule requires approval or `by` may not send updates, request approval instead.
+
+    Repeating an update within `DEDUPLICATION_WINDOW` returns the existing one. An internal update does not change when
+    the next update is due. Raises ForbiddenError or InvalidInputError.
+    """
+    lock_rules_shared(incident.organisation_id)  # blocks changes to the approval rules until commit
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    may_write_update(by, incident, audience).raise_if_denied()
+    fields = {
+        "audience": _validate_audience(audience),
+        "text": clean_text(text, "text", limit=MAX_TEXT_LENGTH),
+        "subject": clean_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False),
+        "phase": _validate_phase(phase or incident.state),
+    }
+    if fields["audience"] == Visibility.INTERNAL and channel.strip():
+        may_post_update(by, incident).raise_if_denied()  # outsiders may read the channel
+        fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
+    fact_check.validate_text(incident, fields["audience"], fields["text"])
+    if fields["subject"]:
+        fact_check.validate_text(incident, fields["audience"], fields["subject"], field="subject")
+
+    duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
+    if duplicate:
+        return duplicate
+    get_next_update_at(incident, next_update_minutes)  # called only to reject a bad interval before requesting approval
+    if audience == Visibility.INTERNAL or may_post_update(by, incident):
+        policy_decision = approval.get_required_approval(incident, audience)
+    else:
+        policy_decision = approval.get_sender_approval(incident, author=by)
+    if policy_decision:
+        return approval.request_approval(
+            incident, fields, by=by, next_update_minutes=next_update_minutes, policy_decision=policy_decision
+        )
+    return publish_update(incident, fields, by=by, next_update_minutes=next_update_minutes)
+
+
+@transaction.atomic
+def record_overdue(incident: Incident) -> bool:
+    """Record one event when the incident's next update is overdue. Return True if it was recorded now."""
+    incidents = Incident.objects.select_for_update(no_key=True, skip_locked=True)
+    locked_incident = incidents.filter(pk=incident.pk, next_update_at__lt=Now()).first()
+    if locked_incident is None or locked_incident.next_update_at is None:
+        return False
+    overdue_events = Event.objects.filter(
+        incident=locked_incident, kind=events.UPDATE_OVERDUE.name, occurred_at__gte=locked_incident.next_update_at
+    )
+    if overdue_events.exists():
+        return False
+    due_text = f"{locked_incident.next_update_at:%H:%M} UTC"
+    record_event(events.UPDATE_OVERDUE, locked_incident, by=SYSTEM, incident=locked_incident, promised=due_text)
+    return True
+
+
+def _validate_audience(audience: str) -> str:
+    if audience not in Visibility.values:
+        raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
+    return audience
+
+
+def _validate_phase(phase: str) -> str:
+    if phase not in IncidentState.values:
+        raise InvalidInputError(f"Phase must be one of: {', '.join(IncidentState.values)}.", field="phase")
+    return phase

@@ -1,0 +1,243 @@
+"""Message templates from playbooks, filled in with the incident's data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from django.conf import settings
+from django.urls import reverse
+from django.utils import timezone
+from django.utils.text import Truncator
+
+from apps.core.exceptions import InvalidInputError
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.health.readings import get_readings
+from apps.health.status import format_percent
+from apps.incidents import affected, scope
+from apps.incidents.models import Incident
+from apps.incidents.page.situation import rank_suspects
+from apps.playbooks.definition.guidance import Message
+from apps.playbooks.definition.placeholders import iter_names, substitute
+from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.library import get_definition, with_definitions
+from apps.playbooks.models import Playbook
+from apps.providers import registry
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
+from apps.releases.targets.candidates import find_rollback_target
+from apps.rollbacks.models import Rollback
+from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
+from apps.timeline.models import Visibility
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult
+
+
+@dataclass(frozen=True)
+class MessageTemplate:
+    """A playbook message with its variables filled in. `cadence_minutes` is the playbook's update interval.
+
+    `problem` explains why a referenced metric could not be measured; its placeholder then stays in the text.
+    """
+
+    name: str
+    audience: str
+    text: str
+    cadence_minutes: int | None
+    channel: str = ""  # chat channel, for internal messages
+    problem: str = ""
+    subject: str = ""
+
+
+def list_templates(incident: Incident) -> list[MessageTemplate]:
+    """Return the message templates of the playbooks used by the incident's runs, newest run first.
+
+    If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
+    """
+    runs = scope.get_runs_with_duplicates(incident).select_related("revision", "target", "previous", "requester")
+    latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
+    templates: dict[str, MessageTemplate] = {}
+    for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
+        # Templates accumulate by name, so a newer run without any (a roll-forward) does not hide an older run's.
+        _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
+    if not templates:
+        variables = _get_incident_variables(incident, None)
+        for definition in _iter_published_definitions(incident):
+            _add_templates(templates, definition, variables)
+    return list(templates.values())
+
+
+def _add_templates(templates: dict[str, MessageTemplate], definition: Definition, variables: dict[str, object]) -> None:
+    """Add a playbook's messages to `templates`, keeping any existing one with the same name."""
+    for message in definition.messages:
+        templates.setdefault(message.name, fill_template(message, definition, variables))
+
+
+def fill_template(message: Message, definition: Definition, variables: dict[str, object]) -> MessageTemplate:
+    """Fill in one of the playbook's messages. `variables` override the defaults of the playbook's inputs."""
+    variables = {**_get_playbook_variables(definition), **variables}
+    subject = " ".join(_fill_variables(message.subject, variables).split())
+    return MessageTemplate(
+        name=message.name,
+        audience=message.audience.value,
+        text=_fill_variables(message.text, variables),
+        cadence_minutes=definition.update_cadence_minutes,
+        channel=_fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
+        subject=Truncator(subject).chars(MAX_SUBJECT_LENGTH),
+    )
+
+
+def render_template(incident: Incident, name: str) -> MessageTemplate:
+    """Return the named template with live metrics filled in. Raises InvalidInputError listing the valid names.
+
+    Calls providers, so it must not run inside a transaction.
+    """
+    templates = list_templates(incident)
+    for template in templates:
+        if template.name.casefold() == name.strip().casefold():
+            return _fill_error_rate(template, incident)
+    available_names = ", ".join(f"“{template.name}”" for template in templates) or "none"
+    raise InvalidInputError(f"Template not found. Available templates: {available_names}.", field="template")
+
+
+def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTemplate:
+    placeholder = f"[[{ERROR_RATE_VARIABLE}]]"
+    if placeholder not in template.text and placeholder not in template.subject:
+        return template
+    measurement = fetch_error_rate(incident)
+    text = template.text.replace(placeholder, measurement.text or placeholder)
+    subject = template.subject.replace(placeholder, measurement.text or placeholder)
+    return replace(template, text=text, subject=subject, problem=measurement.problem)
+
+
+def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
+    playbooks = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
+    for _, definition in with_definitions(playbooks.order_by("slug")):
+        if definition.fits.includes_service(incident.service.known_slugs):
+            yield definition
+
+
+def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
+    """Return the variables for message templates. `release` is the faulty deployment and `target` the one to restore.
+
+    Without a rollback, they are the deployment most likely to have caused the incident and the default rollback target.
+    """
+    target: Deployment | None
+    if rollback:
+        release = rollback.previous
+        target = rollback.target
+    else:
+        suspects = rank_suspects(incident)
+        release = suspects[0].deployment if suspects else None
+        default_target = find_rollback_target(incident)
+        target = default_target.deployment if default_target else None
+    base_url = settings.BASE_URL
+    environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
+
+    variables: dict[str, object] = {
+        "incident.title": incident.title,
+        "incident.severity": incident.severity,
+        "incident.number": incident.reference,
+        "incident.summary": incident.summary,
+        "incident.affected": affected.describe_affected(incident),
+        "incident.url": base_url + incident.status_url,
+        "service.slug": environment.service.slug,
+        "service.name": environment.service.name,
+        "environment.name": environment.name,
+        "environment.url": environment.public_url,
+        "organisation.name": incident.organisation.name,
+        "time.now": f"{timezone.localtime():%H:%M %Z}",
+    }
+    deployments_by_prefix = {"release": release, "previous": release, "target": target}  # "previous" is an alias
+    for prefix, deployment in deployments_by_prefix.items():
+        if deployment:
+            variables[f"{prefix}.version"] = deployment.version
+            variables[f"{prefix}.reference"] = deployment.reference
+            variables[f"{prefix}.commit"] = deployment.commit
+    if release:
+        variables["release.flags"] = ", ".join(release.flags)
+    if rollback:
+        variables["rollback.url"] = base_url + reverse("rollbacks:detail", args=[rollback.pk])
+        variables["rollback.requester"] = rollback.requester.name
+        variables |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
+    return variables
+
+
+def _get_run_environment(incident: Incident, rollback: Rollback) -> Environment:
+    """Return the rollback's environment, reusing the incident's instance if it is the same, which saves a query."""
+    return incident.environment if rollback.environment_id == incident.environment_id else rollback.environment
+
+
+def _get_playbook_variables(definition: Definition) -> dict[str, object]:
+    inputs = {
+        f"inputs.{playbook_input.name}": playbook_input.default
+        for playbook_input in definition.inputs
+        if playbook_input.default
+    }
+    cadence = definition.update_cadence_minutes
+    return {"playbook.name": definition.name, "playbook.update_cadence_minutes": cadence, **inputs}
+
+
+def _fill_variables(text: str, variables: dict[str, object]) -> str:
+    """Substitute known variables. Unknown ones become `[[name]]`, which blocks posting until it is filled in."""
+    replacements = {name: variables.get(name) or f"[[{name}]]" for name in iter_names(text)}
+    filled = substitute(text, replacements)  # a list if the text is nothing but a list placeholder
+    if isinstance(filled, list):
+        return ", ".join(map(str, filled)).strip()
+    return str(filled).strip()
+
+
+ERROR_RATE_VARIABLE = "now.error_rate"
+
+
+MONITORING_ROLES = ("errors", "metrics")  # connection roles
+
+
+UNIT_BY_CHECK = {"error_rate": "%", "failed_sessions": "% of sessions"}  # checks that report an error rate
+
+
+CHECK_PARAMETERS = {"window_minutes": 5, "above": -1}  # a threshold is required; any rate exceeds -1
+
+
+@dataclass(frozen=True)
+class FormattedMeasurement:
+    """A measurement as text. If `text` is empty, `problem` explains why."""
+
+    text: str = ""
+    problem: str = ""
+
+
+def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
+    """Return the current error rate. Calls providers, so it must not run inside a transaction.
+
+    Falls back to the portal's own synthetic checks only if no connected provider offers an error rate check.
+    """
+    problems = []
+    monitoring_links = (
+        incident.environment.connections.filter(role__in=MONITORING_ROLES).select_related("connection").order_by("role")
+    )
+    for link in monitoring_links:
+        provider = registry.get_provider(link.connection.provider)
+        # UNIT_BY_CHECK lists the provider checks that report an error rate.
+        check_name = next((check.name for check in provider.checks if check.name in UNIT_BY_CHECK), None)
+        if check_name is None:
+            continue
+        check_result = _run_provider_check(link, check_name)
+        if check_result.value is not None:
+            return FormattedMeasurement(f"{check_result.value:.3g}{UNIT_BY_CHECK[check_name]}")
+        problems.append(f"{provider.name}: {check_result.message}")
+    if problems:
+        return FormattedMeasurement(problem=f"Could not fetch the error rate. {' '.join(problems)}")
+    probe_metrics = get_readings(incident.environment)
+    if probe_metrics.error_percent is None or probe_metrics.stale:
+        return FormattedMeasurement(
+            problem="Could not fetch the error rate: no connected provider or synthetic check reports it."
+        )
+    return FormattedMeasurement(format_percent(probe_metrics.error_percent))
+
+
+def _run_provider_check(link: EnvironmentConnection, check: str) -> CheckResult:
+    try:
+        config = load_config(link.connection)
+    except (DecryptionError, EncryptionKeysError) as error:
+        return unknown_result(str(error))
+    return registry.get_provider(link.connection.provider).run_check(config, ActionCall(check, CHECK_PARAMETERS))

@@ -1,0 +1,145 @@
+"""Posts the resolution update, so that every audience notified of an incident learns that it has ended."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
+from django.db.models.functions import Now
+
+from apps.accounts.models import Person
+from apps.approvals.outdated_requests import lock_rules_shared
+from apps.checklists import lifecycle
+from apps.core.clock import database_now
+from apps.core.task_isolation import process_each
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.environment_status import get_firing_alerts, get_overall_health
+from apps.incidents.events import RESOLVED
+from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
+from apps.status_pages.models import PendingUpdate, Update
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PHASES
+from apps.status_pages.updates import approval, playbook_messages
+from apps.status_pages.updates.fact_check import list_data_losses
+from apps.status_pages.updates.posting import lock_incident, publish_update
+from apps.timeline.audit_log import SYSTEM, System
+from apps.timeline.models import Event, Visibility
+
+SWEEP_WINDOW = timedelta(hours=1)
+SUMMARY_DEADLINE = timedelta(hours=24)
+RESOLVED_PHASE = IncidentState.RESOLVED
+MAX_DATA_LOSS_ITEMS = 5
+MAX_ITEM_LENGTH = 500
+LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
+
+
+def post_missing_resolutions() -> int:
+    """Post a resolution update for each recently resolved incident that lacks one. Return how many. Idempotent."""
+    return sum(process_each(get_unannounced_resolutions(), post_resolution))
+
+
+def _get_recently_resolved() -> QuerySet[Incident]:
+    # `resolved_at` is when the impact ended and can be backdated. `marked_resolved_at` is when someone resolved it.
+    is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
+    return Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
+
+
+def get_unannounced_resolutions() -> QuerySet[Incident]:
+    """Return the recently resolved incidents that may need a resolution update. `post_resolution` checks each one."""
+    external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
+    # A merged duplicate may have been announced. A merge after the resolution must not trigger another update.
+    has_earlier_duplicates = Exists(
+        Incident.objects.filter(merged_into=OuterRef("pk"), merged_at__lt=OuterRef("marked_resolved_at"))
+    )
+    status_page_posts = playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk"))
+    may_be_announced = Exists(external_updates) | Exists(status_page_posts) | has_earlier_duplicates
+
+    resolutions_for_approval = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
+    candidates = _get_recently_resolved().filter(may_be_announced, ~Exists(resolutions_for_approval))
+
+    widest_audience_first = external_updates.order_by("audience", "-created_at")  # "public" sorts before "stakeholder"
+    last_phase = Subquery(widest_audience_first.values("phase")[:1])
+    lacks_resolution = Q(last_phase=None) | ~Q(last_phase=RESOLVED_PHASE)
+    return candidates.annotate(last_phase=last_phase).filter(lacks_resolution)
+
+
+@transaction.atomic
+def post_resolution(incident: Incident) -> int:
+    """Post a "resolved" update to the widest audience informed so far, in the name of whoever resolved the incident.
+
+    Requests approval instead if the rules require it, and creates the follow-up checklist. Returns the number of
+    updates posted or submitted for approval: 1 or 0.
+    """
+    lock_rules_shared(incident.organisation_id)
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    audience = find_audience_awaiting_resolution(incident)
+    if audience is None:
+        return 0
+
+    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": get_resolution_text(incident)}
+    actor = _get_resolver(incident)
+    required_approval = approval.get_required_approval(incident, audience)
+    _create_follow_up_checklist(incident)
+    if not required_approval:
+        publish_update(incident, fields, by=actor, next_update_minutes=None)
+    elif isinstance(actor, Person):
+        approval.request_approval(
+            incident, fields, by=actor, next_update_minutes=None, policy_decision=required_approval
+        )
+    else:
+        return 0  # only a person can request approval
+    return 1
+
+
+def find_audience_awaiting_resolution(incident: Incident) -> Visibility | None:
+    """Return the widest external audience of a resolved incident, or None if no resolution update is due."""
+    external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
+    audiences = set(external_updates.values_list("audience", flat=True))
+    if playbook_messages.list_status_page_entries(incident):  # a playbook announced it on an external status page
+        audiences.add(Visibility.PUBLIC)
+    if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
+        return None
+    audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
+    if _is_resolution_posted(incident, external_updates.filter(audience=audience)):
+        return None
+    return audience
+
+
+def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool:
+    """Return True if the latest of `updates` is the incident's resolution.
+
+    An earlier resolution does not count, because the incident may have been reopened since.
+    """
+    # `updates` includes those of merged duplicates. Ignore their resolutions, which say nothing about this incident.
+    relevant_updates = updates.filter(Q(incident=incident) | ~Q(phase=RESOLVED_PHASE))
+    latest_update = relevant_updates.order_by("-created_at").first()
+    return latest_update is not None and latest_update.phase == RESOLVED_PHASE
+
+
+def get_resolution_text(incident: Incident) -> str:
+    """Return the resolution text, which warns of remaining failures if a measurement or an alert shows them."""
+    is_failing = get_overall_health(incident).state == "broken" or get_firing_alerts(incident).exists()
+    return ENDED_WHILE_FAILING if is_failing else PHASES[RESOLVED_PHASE]
+
+
+def _create_follow_up_checklist(incident: Incident) -> None:
+    """Create the follow-ups owed to external audiences: a summary within a day, and notice of any data loss."""
+    if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
+        return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
+    due_at = database_now() + SUMMARY_DEADLINE
+    items = [
+        {
+            "text": "Send an incident summary: what happened, actions taken, and next steps with due dates.",
+            "due_at": due_at,
+        }
+    ]
+    for loss in list_data_losses(incident)[:MAX_DATA_LOSS_ITEMS]:
+        text = f"Notify affected users of data loss: {loss}"
+        items.append({"text": text[:MAX_ITEM_LENGTH], "due_at": due_at})
+    lifecycle.create_checklist(incident, rollback_id=None, title="External follow-ups", items=items, by=SYSTEM)
+
+
+def _get_resolver(incident: Incident) -> Person | System:
+    event = Event.objects.filter(incident=incident, kind=RESOLVED.name).select_related("actor").order_by("-id").first()
+    return event.actor if event and event.actor else SYSTEM

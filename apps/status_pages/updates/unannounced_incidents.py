@@ -1,0 +1,78 @@
+"""Incidents missing from the public status page, which need a public update or a decision not to publish."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, QuerySet
+
+from apps.accounts.actors import Principal
+from apps.core.exceptions import ApplicationError
+from apps.incidents import scope
+from apps.incidents.models import Incident, Severity
+from apps.incidents.plain_text import clean_text
+from apps.status_pages import events
+from apps.status_pages.models import Component, PublicUpdateWaiver, StatusPage, Update
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.updates.posting import lock_incident
+from apps.timeline.audit_log import ASSISTANT_KEY, record_event
+from apps.timeline.models import Event, Visibility
+
+SERIOUS_SEVERITIES = (Severity.P0, Severity.P1, Severity.P2)  # lower severities do not contradict an all-clear page
+MAX_REASON_LENGTH = 300
+
+
+def match_assistant_only() -> Q:
+    """Match incidents that an AI assistant declared, and on which neither a person nor monitoring has acted."""
+    user_events = Event.objects.filter(incident=OuterRef("pk"), actor__isnull=False)
+    direct_actions = user_events.exclude(details__has_key=ASSISTANT_KEY)
+    return Q(~Exists(direct_actions), via_assistant=True, externally_visible=False, detection=None)
+
+
+def get_unannounced_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+    """Return serious open incidents that are neither on the status page nor deliberately unpublished."""
+    incidents = _get_without_public_update(environment_ids).exclude(match_assistant_only())
+    return incidents.filter(externally_visible=False, public_update_waiver=None)
+
+
+def needs_public_decision(incident: Incident) -> bool:
+    """Return True if a serious incident affects a public status page but has no public update yet. Two queries."""
+    public_status_page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
+    affected_components = Component.objects.filter(environment__in=scope.get_environment_ids(incident))
+    public_components = affected_components.filter(Exists(public_status_page))
+    # A decision not to publish (a waiver) no longer counts once customers can see the incident.
+    has_no_waiver = Q(public_update_waiver=None)
+    is_undecided = has_no_waiver | Q(externally_visible=True)
+    undecided = _get_without_public_update([incident.environment_id]).filter(is_undecided, pk=incident.pk)
+    return undecided.exists() and public_components.exists()
+
+
+@transaction.atomic
+def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> PublicUpdateWaiver:
+    """Record the decision not to publish an incident. A public update can still be posted later.
+
+    Idempotent. Raises ForbiddenError, InvalidInputError, or ApplicationError if the incident is already public.
+    """
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    reason = clean_text(reason, "reason", limit=MAX_REASON_LENGTH)
+    if decision := PublicUpdateWaiver.objects.filter(incident=incident).first():
+        return decision
+    if incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists():
+        raise ApplicationError(
+            f"{incident.reference} is already on the public status page. Nothing was changed. Post a public "
+            "update instead."
+        )
+    decision = PublicUpdateWaiver.objects.create(
+        organisation_id=incident.organisation_id, incident=incident, person_id=by.pk, reason=reason
+    )
+    record_event(events.INCIDENT_MARKED_PRIVATE, decision, by=by, incident=incident, reason=reason)
+    return decision
+
+
+def _get_without_public_update(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+    public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
+    incidents = Incident.objects.active().affecting_any(environment_ids).filter(severity__in=SERIOUS_SEVERITIES)
+    return incidents.exclude(Exists(public_updates))

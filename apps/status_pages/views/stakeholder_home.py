@@ -1,0 +1,58 @@
+"""Views for the home page of users without internal access."""
+
+from __future__ import annotations
+
+from django.http import HttpResponse, StreamingHttpResponse
+from django.shortcuts import render
+from django.views.decorators.http import require_GET
+
+from apps.accounts.requests import Request
+from apps.accounts.visibility import get_visibility
+from apps.core.list_pages import search_queryset
+from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
+from apps.status_pages.models import StatusPage, Subscription
+from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, get_incidents
+from apps.timeline.live import stream
+
+
+def render_stakeholder_home(request: Request) -> HttpResponse:
+    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
+    home = build_home(request.organisation, get_visibility(request.person))
+    page = StatusPage.objects.filter(organisation=request.organisation).first()
+    offers_subscriptions = page is not None and (page.open or page.mail_id is not None)
+    context = {"home": home, "cursor": cursor, "offers_subscriptions": offers_subscriptions}
+    return render(request, "status_pages/home.html", context)
+
+
+@require_GET
+def home_stream(request: Request) -> StreamingHttpResponse:
+    """Stream the page's fragment as server-sent events."""
+    person = request.person
+    topic = stream.Topic(person.organisation_id, TOPIC, str(person.organisation_id), get_member_audience(person))
+    return stream.build_fragment_stream(topic, allowed=build_access_check(person, EXTERNAL, person))
+
+
+@require_GET
+def home_poll(request: Request) -> HttpResponse:
+    """Polling fallback for `home_stream`."""
+    return stream.build_fragment_response(TOPIC, request.organisation.pk, get_member_audience(request.person))
+
+
+@require_GET
+def incident_history(request: Request) -> HttpResponse:
+    """List the status pages of all visible incidents."""
+    incidents = get_incidents(request.organisation, get_visibility(request.person))
+    page = search_queryset(request, incidents, search_fields=("title",), singular="incident", plural="incidents")
+    return render(request, "status_pages/history.html", {"incidents": page})
+
+
+@require_GET
+def subscription_options(request: Request) -> HttpResponse:
+    """Offer emails about each visible open incident, and the public status page's subscriptions."""
+    subscriptions = Subscription.objects.filter(person=request.person, paused_at=None)
+    context = {
+        "status_page": StatusPage.objects.filter(organisation=request.organisation).first(),
+        "incidents": get_incidents(request.organisation, get_visibility(request.person)).active(),
+        "subscribed_ids": set(subscriptions.values_list("incident_id", flat=True)),
+    }
+    return render(request, "status_pages/subscription_options.html", context)

@@ -1,0 +1,178 @@
+"""Views for an incident's stakeholder status page and for posting status updates."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.contrib import messages
+from django.http import HttpResponse, StreamingHttpResponse
+from django.shortcuts import redirect, render
+from django.urls import reverse
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
+
+from apps.accounts.requests import Request
+from apps.approvals.models import ApprovalRequest
+from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.forms import ReasonForm, capture_form_errors
+from apps.incidents.models import Incident
+from apps.incidents.permissions import can_see_internal
+from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
+from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident, render_incident_page
+from apps.status_pages.models import PendingUpdate
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.status_page import live
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.updates import approval, corrections, lifecycle, unannounced_incidents
+from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
+from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
+from apps.status_pages.views.forms import CorrectionForm
+from apps.timeline.live import stream
+
+
+@require_GET
+def incident_status(request: Request, pk: UUID) -> HttpResponse:
+    """Render the stakeholder status page. It has no internal details, whatever the viewer's permissions."""
+    incident = get_incident_or_404(request, pk)
+    context = {
+        **live.build_context(incident, oldest_first=live.is_oldest_first(request)),
+        "cursor": stream.get_latest_seq(request.organisation.pk),  # the event after which live updates start
+        "can_see_internal": can_see_internal(request.person, incident),
+        "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
+        "unsubscribe_url": subscriptions.get_unsubscribe_url(request.person, incident),
+    }
+    return render(request, "status_pages/status.html", context)
+
+
+@require_POST
+def follow_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Subscribe the user to the incident's stakeholder updates by email."""
+    incident = get_incident_or_404(request, pk)
+    subscriptions.follow_incident(incident, by=request.person)
+    messages.success(request, f"Subscribed. Updates will be sent to {request.person.email}.")
+    return redirect(incident.status_url)
+
+
+@require_GET
+def status_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
+    """Stream the status page's fragments as server-sent events."""
+    incident = get_incident_or_404(request, pk, allow_merged=True)
+    topic = stream.Topic(
+        request.organisation.pk, live.get_topic_name(request), str(incident.pk), get_member_audience(request.person)
+    )
+    return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, EXTERNAL, incident))
+
+
+@require_GET
+def status_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """Return the status page's current fragment without streaming."""
+    incident = get_incident_or_404(request, pk, allow_merged=True)
+    return stream.build_fragment_response(
+        live.get_topic_name(request), incident.pk, get_member_audience(request.person)
+    )
+
+
+@require_http_methods(["GET", "POST"])
+def create_update(request: Request, pk: UUID) -> HttpResponse:
+    """Compose and post a status update, optionally starting from a template."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    templates = list_templates(incident)
+    template = _get_selected_template(request, incident, templates)
+    initial = get_template_values(template) if template else {"audience": request.GET.get("audience", "")}
+    form = UpdateForm(request.POST or None, initial=initial)
+    if form.is_valid():
+        with capture_form_errors(form):
+            next_url = submit_update(request, incident, form)
+            return redirect(next_url)
+    context = {
+        "form": form,
+        "message_templates": templates,
+        "template_problem": template.problem if template else "",
+        "approvers_by_audience": approval.describe_required_approvers(incident),
+        "pending_count": approval.get_pending(incident).count(),
+    }
+    return render_incident_page(request, "status_pages/update.html", incident, context)
+
+
+@require_http_methods(["GET", "POST"])
+def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    update = incident.updates.filter(pk=update_id).first()
+    if update is None:
+        raise NotFoundError("Update not found.")
+    form = CorrectionForm(request.POST or None, initial={"text": update.text})
+    if form.is_valid():
+        try:
+            outcome = corrections.correct_update(update, by=request.person, text=form.cleaned_data["text"])
+        except InvalidInputError as error:
+            form.add_error("text", error.message)
+        else:
+            if isinstance(outcome, ApprovalRequest):
+                messages.info(request, "Approval requested. The edit will be published once it is approved.")
+                return redirect("status_pages:pending_updates", incident.pk)
+            messages.success(request, "Update saved. No new emails were sent.")
+            return redirect(incident)
+    context = {"form": form, "update": update}
+    return render_incident_page(request, "status_pages/edit_update.html", incident, context)
+
+
+@require_POST
+def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
+    """Record the decision not to publish the incident."""
+    incident = get_internal_incident(request, pk)
+    unannounced_incidents.mark_not_public(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
+    messages.success(request, "Incident marked as not public. You can still post a public update later.")
+    return redirect(incident)
+
+
+@require_GET
+def pending_updates(request: Request, pk: UUID) -> HttpResponse:
+    """List the incident's updates that are pending approval. Their authors can withdraw them."""
+    incident = get_internal_incident(request, pk)
+    context = {"pending_updates": approval.get_pending(incident)}
+    return render_incident_page(request, "status_pages/pending_updates.html", incident, context)
+
+
+@require_POST
+def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    pending_update = PendingUpdate.objects.filter(incident=incident, pk=update_id).first()
+    if pending_update is None:
+        raise NotFoundError("Pending update not found.")
+    approval.withdraw(pending_update, by=request.person)
+    messages.success(request, "Update withdrawn. Nothing was published.")
+    return redirect("status_pages:pending_updates", incident.pk)
+
+
+def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str:
+    """Post the update in a valid form, or request its approval. Return the URL to redirect to."""
+    fields = {name: form.cleaned_data[name] for name in UpdateForm.base_fields}
+    outcome = lifecycle.post_update(incident, by=request.person, **fields)
+    if isinstance(outcome, ApprovalRequest):
+        messages.info(request, "Approval requested. The update will be published once it is approved.")
+        return reverse("status_pages:pending_updates", args=[incident.pk])
+    messages.success(request, "Update posted.")
+    return incident.get_absolute_url()
+
+
+def _get_selected_template(
+    request: Request, incident: Incident, templates: list[MessageTemplate]
+) -> MessageTemplate | None:
+    """Return the template named in `?template=`, rendered with live metrics. Applies only to GET requests."""
+    name = request.GET.get("template", "")
+    is_selected = request.method == "GET" and any(template.name == name for template in templates)
+    return render_template(incident, name) if is_selected else None
+
+
+def get_template_values(template: MessageTemplate) -> dict[str, str]:
+    """Return the update form's values for a template."""
+    cadence = str(template.cadence_minutes or "")
+    next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"
+    return {
+        "audience": template.audience,
+        "subject": template.subject,
+        "text": template.text,
+        "next_update_minutes": next_update_minutes,
+        "channel": template.channel,
+    }
