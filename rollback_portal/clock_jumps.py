@@ -21,6 +21,7 @@ from apps.notifications.models import Notification
 from apps.readiness import rechecks
 from apps.releases.verification.observations import restart_after_clock_jump
 from apps.rollbacks.models import Rollback, RowCount, Worker
+from apps.timeline.models import FailedEvent
 
 logger = logging.getLogger(__name__)
 
@@ -64,6 +65,7 @@ def reschedule_after_jump(now: datetime) -> None:
     cutoff = now + JUMP_THRESHOLD
     Rollback.objects.active().filter(wake_at__gt=cutoff).update(wake_at=now)
     Notification.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
+    FailedEvent.objects.filter(first_failed_at__gt=cutoff).update(next_attempt_at=now)
     LiveMessage.objects.filter(next_check_at__gt=cutoff).update(next_check_at=now)
     Environment.objects.filter(next_poll_at__gt=cutoff).update(next_poll_at=None)  # None means "poll immediately"
     Environment.objects.filter(next_targets_poll_at__gt=cutoff).update(next_targets_poll_at=None)

@@ -20,7 +20,7 @@ from apps.accounts.people.invitations import is_email_configured
 from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.checks.probe_interval import measure_intervals
-from apps.core.clock import database_now
+from apps.core.clock import database_now, format_timestamp
 from apps.core.database_errors import is_connection_error, log_database_error
 from apps.demo import people
 from apps.providers import registry
@@ -30,7 +30,7 @@ from apps.rollbacks.engine.self_test import WorkerStatus
 from apps.rollbacks.engine.worker import get_live_workers
 from apps.timeline.anchors import signatures, webhooks, writer
 from apps.timeline.audit import daily_check
-from apps.timeline.models import ChainHead
+from apps.timeline.models import ChainHead, FailedEvent
 from rollback_portal import disk
 from rollback_portal.database_functions import list_missing_functions
 from rollback_portal.database_version import major_version, version_error
@@ -115,6 +115,7 @@ def _database_checks() -> Iterator[Finding]:
     yield from _check_freezes(status)
     yield from check_workers(status)
     yield from check_periodic_tasks(status)
+    yield from check_event_handlers()
     yield from _check_probe_rate()
     yield from _check_worker_settings()
     yield from _check_demo_accounts()
@@ -188,6 +189,21 @@ def check_periodic_tasks(status: EngineStatus) -> Iterator[Finding]:
             yield Finding(ERROR, f"{summary}. The error is in the worker's log.")
     if status.workers and not failing_tasks:
         yield Finding(OK, "No periodic task is failing.")
+
+
+def check_event_handlers() -> Iterator[Finding]:
+    """Report each handler that has failed events. It still handles the other events."""
+    failures = list(FailedEvent.objects.order_by("handler", "first_failed_at").distinct("handler"))
+    for oldest in failures:
+        yield Finding(
+            WARNING,
+            f"The event handler “{oldest.handler}” has been failing since {format_timestamp(oldest.first_failed_at)} "
+            f"with {oldest.error_type}. Events awaiting a retry: "
+            f"{FailedEvent.objects.filter(handler=oldest.handler).count()}. Search the logs for the oldest, "
+            f"{oldest.event_id}.",
+        )
+    if not failures:
+        yield Finding(OK, "No event handler is failing.")
 
 
 def _check_probe_rate() -> Iterator[Finding]:

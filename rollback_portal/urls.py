@@ -44,6 +44,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.rollbacks.schema_urls")),
     path("freezes/", include("apps.rollbacks.freeze_urls")),
     path("", include("apps.detection.urls")),
+    path("", include("apps.notifications.urls")),
     path("", include("apps.status_pages.urls")),
     path("", include("apps.chat.urls")),
     path("", include("apps.paging.urls")),

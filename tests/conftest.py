@@ -10,6 +10,7 @@ import os
 import socket
 import sys
 from collections.abc import Iterator
+from concurrent.futures import Future
 from typing import Any
 
 import hypothesis
@@ -22,6 +23,8 @@ from django.test.client import store_rendered_templates
 
 from apps.approvals.requests.handlers import register_decision_handlers
 from apps.core.discovery import discover
+from apps.core.task_isolation import start_thread
+from apps.notifications import delivery
 from tests import db_cleanup, db_connections, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
@@ -145,6 +148,20 @@ def periodic_vacuum(request: pytest.FixtureRequest, django_db_blocker: Any, imme
     if "_django_db_helper" in request.fixturenames and not connection.savepoint_ids:
         with django_db_blocker.unblock():  # `transactional_db` is set up after this fixture
             db_cleanup.vacuum_periodically()
+
+
+@pytest.fixture(autouse=True)
+def deliveries_in_test_transaction(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Send notifications from the test's own thread if its rows are uncommitted, since no other thread can see them."""
+
+    def start(function: Any, *, name: str) -> Future[Any]:
+        if not connection.in_atomic_block:
+            return start_thread(function, name=name)
+        future: Future[Any] = Future()
+        future.set_result(function())
+        return future
+
+    monkeypatch.setattr(delivery, "start_thread", start)
 
 
 @pytest.fixture

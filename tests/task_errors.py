@@ -6,6 +6,8 @@ import threading
 import pytest
 from django.db import OperationalError
 
+ISOLATING_MODULES = ("apps.core.task_isolation", "apps.notifications.delivery", "apps.timeline.consumers")
+
 
 @pytest.fixture(autouse=True)
 def fail_on_isolated_errors(request):
@@ -17,10 +19,12 @@ def fail_on_isolated_errors(request):
             errors.append(record.exc_info[1])
         return True
 
-    logger = logging.getLogger("apps.core.task_isolation")
-    logger.addFilter(collect)
+    loggers = [logging.getLogger(name) for name in ISOLATING_MODULES]
+    for logger in loggers:
+        logger.addFilter(collect)
     yield
-    logger.removeFilter(collect)
+    for logger in loggers:
+        logger.removeFilter(collect)
     unexpected_errors = [error for error in errors if not isinstance(error, OperationalError)]
     if unexpected_errors and "caplog" not in request.fixturenames:
         raise unexpected_errors[0]

@@ -43,7 +43,7 @@ DEFAULT_PATHS = (
 # In-process tests that `bin/test` leaves to `--all`, to stay within its time budget.
 ALL_ONLY_PATHS = (
     # Directories that consist mostly of committing tests.
-    "tests/communications/paging",
+    "tests/paging",
     "tests/databases",
     "tests/drills/unattended",
     "tests/rollbacks",
@@ -137,7 +137,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/stories/test_page_crawl.py"),
     # Large data sets.
     ExtendedGroup("tests/benchmarks/test_lists.py"),
-    ExtendedGroup("tests/communications/paging/test_random_histories.py"),
+    ExtendedGroup("tests/paging/test_random_histories.py"),
     ExtendedGroup("tests/benchmarks/test_engine_cost.py::test_concurrent_rollbacks"),
     ExtendedGroup("tests/demo/test_history.py"),
     ExtendedGroup("tests/detection/test_large_alert_groups.py::test_lifecycle_of_a_group_of_5000_alerts"),

@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts import lifecycle, mfa_policy, provisioning
 from apps.accounts.dual_control import register_change_handler

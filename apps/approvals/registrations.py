@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.dual_control import ApprovalBackend, register_approval_backend, register_change_handler
 from apps.accounts.roles.staffing import register_role_requirements
@@ -9,12 +9,6 @@ from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.requests import lapsed_votes
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.approvals.rules import needed_roles, procedures, standard_rules
-from apps.timeline.audit_log import event_recorded
-
-# Event handlers, run after commit: create a new organisation's default approval rules, and withdraw the votes
-# of people who may no longer vote.
-event_recorded.connect(standard_rules.on_event_recorded, dispatch_uid="approvals.standard_rules")
-event_recorded.connect(lapsed_votes.on_event_recorded, dispatch_uid="approvals.lapsed_votes")
 
 register_credential_revoker(outdated_requests.void_unverified_requests)
 

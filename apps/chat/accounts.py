@@ -7,7 +7,6 @@ signing secret changes.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -15,9 +14,7 @@ from uuid import UUID
 from django.conf import settings
 from django.core import signing
 from django.db import IntegrityError, transaction
-from django.db.models import QuerySet
 from django.urls import reverse
-from django.utils.crypto import salted_hmac
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
@@ -30,14 +27,14 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import ChatAccount, Notification
 from apps.notifications.outbox import enqueue
+from apps.notifications.people.chat_accounts import SALT, get_active_accounts, get_secret_fingerprint
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.timeline.audit_log import System, record_event
-from rollback_portal.sdk.capabilities.chat import ChatInteraction, Profile, SupportsMentionByEmail
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, Profile
 from rollback_portal.sdk.contract import ProviderError
 
-SALT = "communications.chat-account"
 SIGNER = signing.TimestampSigner(salt=SALT, sep=".")
 TOKEN_TTL = timedelta(minutes=15)
 LINK_TTL = timedelta(days=90)
@@ -55,21 +52,6 @@ class LinkToken:
     account: str
     name: str
     nonce: str
-
-
-def get_secret_fingerprint(connection: Connection) -> str:
-    """Return the fingerprint of the chat's signing secret, or an empty string if it has none."""
-    provider = get_chat_provider(connection)
-    if not provider:
-        return ""
-    try:
-        config = credentials.load_offline_config(connection)
-        secret = provider.get_signing_secret(config)
-    except (DecryptionError, EncryptionKeysError):
-        return ""
-    if not secret:
-        return ""
-    return salted_hmac(SALT, f"{connection.provider}:{secret}", algorithm="sha256").hexdigest()
 
 
 def build_link_url(connection: Connection, interaction: ChatInteraction) -> str:
@@ -188,38 +170,6 @@ def find_linked_person(connection: Connection, interaction: ChatInteraction) -> 
     return latest_link.person if latest_link else None
 
 
-def get_linked_accounts(connection: Connection, people: Iterable[UUID]) -> dict[UUID, str]:
-    """Map person ids to their linked accounts in this chat, omitting people without one. One query."""
-    person_ids = list(people)
-    if not person_ids or get_chat_provider(connection) is None:
-        return {}
-    return dict(
-        get_active_accounts(connection)
-        .filter(person__in=person_ids, person__active=True)
-        .values_list("person_id", "account")
-    )
-
-
-def get_mention_handles(connection: Connection, people: Iterable[UUID]) -> dict[UUID, str]:
-    """Map person IDs to chat mentions: by email address if the chat supports that, otherwise by linked account."""
-    provider = get_chat_provider(connection)
-    if not isinstance(provider, SupportsMentionByEmail):
-        return get_linked_accounts(connection, people)
-    active_people = Person.objects.filter(pk__in=list(people), organisation_id=connection.organisation_id, active=True)
-    return {
-        person.pk: provider.build_mention(person.name, person.email)
-        for person in active_people.select_related("user")
-        if person.email
-    }
-
-
-def get_transport_label(notification: Notification) -> str:
-    """Return the name of the notification's connection or device, or "Email" for the portal's email backend."""
-    if notification.connection is not None:
-        return notification.connection.name
-    return notification.device.name if notification.device else "Email"
-
-
 def get_recipient_label(notification: Notification) -> str:
     """Return the name of the notification's channel, or of the recipient if it is a direct message."""
     if notification.person is not None:
@@ -245,11 +195,3 @@ def get_profile_context(person: Person) -> dict[str, list[ChatAccount]]:
     """Return the person's active chat accounts as context for the profile page."""
     active_accounts = ChatAccount.objects.filter(person=person, ended_at=None, expires_at__gt=database_now())
     return {"accounts": list(active_accounts)}
-
-
-def get_active_accounts(connection: Connection) -> QuerySet[ChatAccount]:
-    """Return the valid account links of this chat, which is identified by its signing secret's fingerprint."""
-    chat_accounts = ChatAccount.objects.filter(
-        organisation_id=connection.organisation_id, signer=get_secret_fingerprint(connection)
-    )
-    return chat_accounts.exclude(signer="").filter(ended_at=None, expires_at__gt=database_now())

@@ -12,6 +12,7 @@ from apps.accounts.models import Person, Role
 from apps.chat import accounts, incident_forms, proposal_form, role_mentions, status
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.notifications.people.chat_accounts import get_active_accounts
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
 from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog, Form
@@ -82,7 +83,7 @@ def _add_known_names(dialog: Dialog, connection: Connection, interaction: ChatIn
     mentions = interaction.unresolved_mentions
     if not mentions or not isinstance(dialog, Form):
         return dialog
-    linked_accounts = accounts.get_active_accounts(connection).filter(account__in=[mention.id for mention in mentions])
+    linked_accounts = get_active_accounts(connection).filter(account__in=[mention.id for mention in mentions])
     names_by_id = dict(linked_accounts.values_list("account", "person__name"))
     group_ids_by_role = role_mentions.get_groups(connection)
     for role in Role.objects.filter(organisation_id=connection.organisation_id, slug__in=group_ids_by_role):

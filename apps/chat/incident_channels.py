@@ -19,8 +19,9 @@ from django.db.models import Exists, F, Q, QuerySet
 from django.db.models.functions import Now
 from django.utils.text import slugify
 
-from apps.chat import accounts, events, live_messages
+from apps.chat import events, live_messages
 from apps.chat.models import IncidentChannel, LiveMessageKind
+from apps.chat.threads import enqueue_in_thread
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_queue
@@ -28,7 +29,8 @@ from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
-from apps.notifications.outbox import THREAD_ROOT_PREFIX, enqueue
+from apps.notifications.outbox import THREAD_ROOT_PREFIX
+from apps.notifications.people.chat_accounts import get_linked_accounts
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
@@ -233,7 +235,7 @@ def _invite_commander(
     """Invite the incident commander, if any, to the channel. Return an error message, or "" on success."""
     commander_id = channel.incident.commander_id
     invitee_ids = [commander_id] if commander_id else []
-    members = accounts.get_linked_accounts(channel.connection, invitee_ids)
+    members = get_linked_accounts(channel.connection, invitee_ids)
     invitation = provider.invite_members(config, external_id, list(members.values()), attempt)
     if invitation.kind is OutcomeKind.SUCCEEDED:
         return ""
@@ -279,7 +281,7 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
         event_suffix += f" {note}"
     details = {"channel": channel.name, "connection": connection.name, "note": event_suffix}
     event = record_event(events.CHAT_CHANNEL_CREATED, channel, details, by=SYSTEM, incident=incident)
-    enqueue(
+    enqueue_in_thread(
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
         reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",  # the deduplication key

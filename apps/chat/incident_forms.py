@@ -16,7 +16,6 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE, DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
-from apps.chat import accounts
 from apps.chat.command_context import CommandContext, build_link_button, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.pickers.form_fields import format_lookup_error
@@ -27,6 +26,7 @@ from apps.incidents import notes, terms
 from apps.incidents.lifecycle import declare, resolve
 from apps.incidents.models import Incident, Severity
 from apps.incidents.permissions import may_declare, may_lead
+from apps.notifications.people.chat_accounts import get_active_accounts
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import approval
 from apps.status_pages.updates.lifecycle import post_update
@@ -189,7 +189,7 @@ def _build_resolution_note_field(text: str) -> FormField:
 def build_note_form(context: CommandContext, message: SharedMessage) -> Form:
     """Return the form that adds a chat message to a timeline as an internal note."""
     may_declare(context.person).raise_if_denied()
-    author_accounts = accounts.get_active_accounts(context.connection).filter(account=message.author)
+    author_accounts = get_active_accounts(context.connection).filter(account=message.author)
     author = author_accounts.values_list("person__name", flat=True).first() or message.author_name
     source = f"{context.connection.name} message"
     if author:

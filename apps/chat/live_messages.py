@@ -25,7 +25,7 @@ from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
-from apps.chat import accounts, group_progress
+from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
@@ -36,6 +36,7 @@ from apps.incidents.scope import describe_environments, for_viewer, get_environm
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
+from apps.notifications.people.chat_accounts import get_mention_handles
 from apps.notifications.time_format import format_local_time
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
@@ -345,7 +346,7 @@ def _list_pending_approver_handles(requests: Sequence[ApprovalRequest], connecti
         pending_ids.update(eligible_ids - voter_ids)
     if not pending_ids:
         return []
-    return sorted(accounts.get_mention_handles(connection, pending_ids).values())
+    return sorted(get_mention_handles(connection, pending_ids).values())
 
 
 def is_internal_chat(connection: Connection) -> bool:

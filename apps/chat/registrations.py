@@ -1,7 +1,7 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.sessions import register_credential_revoker
-from apps.chat import interactions, role_mentions
+from apps.chat import incident_threads, interactions, role_mentions
 from apps.chat.accounts import unlink_all_accounts
 from apps.providers.connections.webhooks import hook_received
 from apps.rollbacks.planning import approved_plan

@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.checklists import commitments, lifecycle
 from apps.incidents.commitments import register_follow_up_source

@@ -21,7 +21,7 @@ from apps.accounts.on_call import schedule
 from apps.accounts.scopes import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
-from apps.chat.accounts import get_linked_accounts, get_mention_handles
+from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.reachability import get_pending_approvers
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -29,15 +29,18 @@ from apps.core.task_isolation import process_each
 from apps.deployments.events import RESERVATION_REQUESTED
 from apps.deployments.schedule_models import Reservation
 from apps.incidents.models import Incident
+from apps.incidents.terms import is_urgent
 from apps.notifications.models import Notification, PersonalChannel
-from apps.notifications.outbox import RelatedObjects, enqueue
+from apps.notifications.outbox import RelatedObjects
+from apps.notifications.people.chat_accounts import get_linked_accounts, get_mention_handles
 from apps.notifications.people.messages import REDACTED_TEXT, is_hidden_from
-from apps.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import find_connection, list_connections
 from apps.notifications.time_format import format_local_time
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.providers.models import Connection
+from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EVENT_KINDS, EventDetails
 from apps.timeline.models import Event
 
@@ -83,6 +86,17 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: st
     )
 
 
+@event_handler(
+    "send direct messages",
+    events.OVERDUE,
+    events.ESCALATED,
+    events.ACKNOWLEDGEMENT_REQUIRED,
+    events.ACKNOWLEDGEMENT_OVERDUE,
+    events.CONTROL_CHANGED,
+    RESERVATION_REQUESTED,
+    DEACTIVATION_FAILED,
+    eager=True,
+)
 def notify_of_event(event: Event) -> int:
     """Post an event in chat and notify the people it names on all their channels. Return the number queued.
 
@@ -151,11 +165,11 @@ def post_and_mention(
     accounts = get_linked_accounts(chat, list(recipients))
     with transaction.atomic():
         mentions = sorted(get_mention_handles(chat, list(recipients)).values())
-        queued_count = enqueue(chat, text, reason=reason, scopes=scopes, mentions=mentions, **related)
+        queued_count = enqueue_in_thread(chat, text, reason=reason, scopes=scopes, mentions=mentions, **related)
         for person_id, account in accounts.items():
             person = recipients[person_id]
             personal_text = direct_text(person) if direct_text else text
-            queued_count += enqueue(
+            queued_count += enqueue_in_thread(
                 chat,
                 REDACTED_TEXT if is_hidden_from(person, scopes) else personal_text,
                 reason=f"{reason}:{person_id}",
@@ -253,17 +267,3 @@ def _describe_lead(incident: Incident) -> str:
     if on_call_name:
         return f"No commander is assigned. {on_call_name} is on call."
     return "No commander is assigned."
-
-
-DIRECT_MESSAGE_HANDLERS: dict[str, Callable[[Event], int]] = {
-    kind.name: notify_of_event
-    for kind in (
-        events.OVERDUE,
-        events.ESCALATED,
-        events.ACKNOWLEDGEMENT_REQUIRED,
-        events.ACKNOWLEDGEMENT_OVERDUE,
-        events.CONTROL_CHANGED,
-        RESERVATION_REQUESTED,
-        DEACTIVATION_FAILED,
-    )
-}

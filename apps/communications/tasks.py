@@ -2,11 +2,10 @@
 
 from celery import shared_task
 
-from apps.communications import direct_messages, runner_outages
-from apps.communications.incidents import incident_notices, scope_announcements
+from apps.communications import delivery, direct_messages, runner_outages
+from apps.communications.incidents import incident_notices
 from apps.communications.releases import blocked_deployments
 from apps.communications.runs import follow_up_alerts, group_notifications, run_notifications, stopped_runs
-from apps.notifications import delivery
 
 
 @shared_task

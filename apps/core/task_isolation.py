@@ -10,8 +10,8 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
-from concurrent.futures import Future
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -33,9 +33,11 @@ MAX_BACKOFF_SECONDS = 30
 RETAINED_LEASES = 3  # another worker may claim the next attempts
 NO_LEASE = timedelta()
 WHOLE_TASK = ""
+POLL_SECONDS = 0.5  # how often new work is looked for while calls are in flight
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
+Saved = TypeVar("Saved")
 
 
 @dataclass(frozen=True)
@@ -227,6 +229,36 @@ def start_thread(function: Callable[[], Result], *, name: str) -> Future[Result]
 
     threading.Thread(target=run, daemon=True, name=name).start()
     return future
+
+
+def process_concurrently(
+    start_calls: Callable[[Collection[Item]], Mapping[Future[Result], Item]],
+    save: Callable[[Item, Result], Saved],
+    *,
+    key: Callable[[Item], object],
+    lease: timedelta,
+) -> list[Saved]:
+    """Make outside calls in threads, so that a slow one delays no other, until none is due or in flight.
+
+    `start_calls` is given the items in flight. It claims more and starts their calls with `start_thread`. `save` stores
+    a call's result in this thread. Returns what `save` returned.
+    """
+    in_flight: dict[Future[Result], Item] = {}
+    saved: list[Saved] = []
+
+    def finish_call(future: Future[Result]) -> Saved:
+        return save(in_flight[future], future.result())
+
+    while True:
+        in_flight.update(start_calls(in_flight.values()))
+        if not in_flight:
+            return saved
+        if not db.connection.in_atomic_block:
+            db.connection.close()  # returns it to the pool while this thread waits
+        finished = wait(in_flight, POLL_SECONDS, FIRST_COMPLETED).done
+        saved += process_each(finished, finish_call, key=lambda future: key(in_flight[future]), lease=lease)
+        while finished:  # forget these calls, even if their results could not be saved
+            del in_flight[finished.pop()]
 
 
 def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -> list[Item]:

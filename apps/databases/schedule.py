@@ -19,8 +19,9 @@ from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.health.models import VerificationSample
 from apps.incidents import events as incident_events
-from apps.incidents.models import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment
 from apps.providers.models import Connection
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 LEASE_DURATION = timedelta(minutes=5)
@@ -34,18 +35,6 @@ MAX_GATE_PASSES = 6
 GATE_PASS_RESET_DELAY = timedelta(hours=12)
 MIN_ERROR_READ_INTERVAL = timedelta(seconds=15)
 # Migrations usually run before their release is live, and remain if it never gets there.
-DEPLOYMENT_EVENT_KINDS = frozenset(
-    {deployment_events.DEPLOYMENT_REGISTERED.name, deployment_events.ROLLOUT_STALLED.name}
-)
-INCIDENT_EVENT_KINDS = frozenset(
-    {
-        incident_events.DECLARED.name,
-        incident_events.REOPENED.name,
-        incident_events.MOVED.name,
-        incident_events.ENVIRONMENT_ADDED.name,
-        incident_events.RESOLVED.name,
-    }
-)
 
 
 def request_read(environment: Environment) -> None:
@@ -93,16 +82,29 @@ def request_reads_of_same_database(source: SchemaSource, snapshot_id: UUID) -> N
     sources.exclude(pk=source.pk).exclude(snapshot=snapshot_id).update(next_read_at=Now())
 
 
-def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
-    """Queue a read of the database schemas in the environments that a deployment or incident event affects."""
-    if kind in DEPLOYMENT_EVENT_KINDS:
-        subject_id = Event.objects.get(pk=event_id).subject_id
-        _request_reads(Environment.objects.filter(deployments=UUID(subject_id)))
-    elif kind in INCIDENT_EVENT_KINDS:
-        incident_ids = Event.objects.filter(pk=event_id).values("incident_id")
-        primary = Incident.objects.filter(pk__in=incident_ids).values("environment")
-        additional = AffectedEnvironment.objects.filter(incident__in=incident_ids).values("environment")
-        _request_reads(Environment.objects.filter(Q(pk__in=primary) | Q(pk__in=additional)))
+@event_handler(
+    "read schemas after a deployment",
+    deployment_events.DEPLOYMENT_REGISTERED,
+    deployment_events.ROLLOUT_STALLED,
+    eager=True,
+)
+def read_after_deployment(event: Event) -> None:
+    _request_reads(Environment.objects.filter(deployments=UUID(event.subject_id)))
+
+
+@event_handler(
+    "read schemas during an incident",
+    incident_events.DECLARED,
+    incident_events.REOPENED,
+    incident_events.MOVED,
+    incident_events.ENVIRONMENT_ADDED,
+    incident_events.RESOLVED,
+    eager=True,
+)
+def read_for_incident(event: Event) -> None:
+    assert event.incident is not None
+    additional = AffectedEnvironment.objects.filter(incident=event.incident).values("environment")
+    _request_reads(Environment.objects.filter(Q(pk=event.incident.environment_id) | Q(pk__in=additional)))
 
 
 def get_changed_bindings() -> QuerySet[EnvironmentConnection]:

@@ -34,6 +34,9 @@ class Severity(models.TextChoices):
     P3 = "P3"
 
 
+URGENT_SEVERITIES = (Severity.P0, Severity.P1)  # only these may wake people
+
+
 class ImpactLevel(models.TextChoices):
     """How badly an environment or a component is affected. The values are also states on the status page."""
 
@@ -270,6 +273,9 @@ class Incident(OrganisationRow):
 
     def get_absolute_url(self) -> str:
         return reverse("incidents:incident", args=[self.pk])
+
+    def list_additional_environment_ids(self) -> list[UUID]:
+        return [row.environment_id for row in self.affected_environments.all()]
 
 
 class AffectedEnvironmentManager(models.Manager["AffectedEnvironment"]):

@@ -16,7 +16,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 from apps.deployments import validation
 from apps.incidents import events
-from apps.incidents.models import Client, Severity, SeverityDefinition
+from apps.incidents.models import URGENT_SEVERITIES, Client, Incident, Severity, SeverityDefinition
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.durations import format_duration
@@ -183,3 +183,8 @@ def _normalise_name(name: str) -> str:
 def _summarise_names(names: Sequence[str]) -> str:
     extra_count = len(names) - 5
     return ", ".join(names[:5]) + (f" and {extra_count} more" if extra_count > 0 else "")
+
+
+def is_urgent(incident: Incident | None) -> bool:
+    """Return True if the incident is severe enough to override quiet hours and to page."""
+    return incident is not None and incident.severity in URGENT_SEVERITIES

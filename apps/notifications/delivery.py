@@ -1,123 +1,108 @@
-"""Outbox delivery: claim (transaction) → send (no transaction) → save the outcome (only if the lease is held).
+"""Outbox delivery: claim (transaction) → send (no transaction, in a thread) → save the outcome (transaction).
 
 Delivery is at least once. Before resending a message that may already have been sent, its marker is looked up at the
-provider; if the lookup fails, the resend is delayed first. A channel outage delays only that channel's messages.
+provider; if the lookup fails, the resend is delayed first.
 """
 
 from __future__ import annotations
 
-from datetime import timedelta
-from uuid import UUID, uuid4
+import logging
+from collections.abc import Callable, Collection
+from concurrent.futures import Future
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+from uuid import uuid4
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
-from django.db.models.functions import Now
+from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.chat.accounts import get_recipient_label, get_transport_label
-from apps.chat.models import LiveMessageKind
-from apps.communications import dispatcher
 from apps.core.clock import database_now
-from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
-from apps.core.task_isolation import process_queue, run_phases
-from apps.notifications import events
+from apps.core.database_errors import is_connection_error
+from apps.core.leases import Backoff, Lease
+from apps.core.task_isolation import process_concurrently, process_each, start_thread
+from apps.notifications import destinations, events
+from apps.notifications.destinations import Candidate
 from apps.notifications.formats import get_chat_provider
-from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
-from apps.notifications.send_methods import REQUEST_CLOSED_MESSAGE, SendMethod, get_send_method
-from apps.paging.external_pagers import is_obsolete
-from apps.paging.page_links import mask_secret_link
+from apps.notifications.send_methods import SendMethod
 from apps.providers.connections import credentials
-from apps.providers.models import Connection
-from apps.status_pages.subscribers import mailing
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EventKind
+from apps.timeline.isolation.row_security import release_connection
+from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import AttemptContext, ObservedState, Outcome, OutcomeKind
 
-LEASE_DURATION = timedelta(seconds=30)  # exceeds the call timeout; the retry delay after a worker crash
+logger = logging.getLogger(__name__)
+
 TIMEOUT_SECONDS = 10.0
-BACKOFF_SECONDS = (2, 5, 15, 60, 120, 300, 600, 900)
+BACKOFF = Backoff(2, 5, 15, 60, 120, 300, 600, 900)
 MAX_ATTEMPTS = 12
 MAX_EXTENDED_ATTEMPTS = 200  # about two days
+MAX_LOOKUP_ATTEMPTS = 6  # after this, resend even though the duplicate check still fails
 REFERENCE_KEYS = ("ts", "incident", "id")
 MAX_URL_LENGTH = 500
 MAX_ERROR_LENGTH = 500
 MAX_REFERENCE_LENGTH = 200
 MAX_EXCERPT_LENGTH = 200
-MAX_LOOKUP_ATTEMPTS = 6  # after this, resend even though the duplicate check still fails
-# An incident's updates are delivered in order, even after an outage. Subscriber emails for the same update do not block
-# each other.
-_EARLIER_UPDATES = Notification.objects.filter(
-    organisation_id=OuterRef("organisation_id"),
-    connection=OuterRef("connection"),
-    incident=OuterRef("incident"),
-    update__isnull=False,
-    state__in=["waiting", "sending"],
-    created_at__lt=OuterRef("created_at"),
-).exclude(update=OuterRef("update"), subscribers__gt=0)
-# A thread's root message is delivered before its replies.
-_PENDING_THREAD_ROOT = Notification.objects.filter(
-    organisation_id=OuterRef("organisation_id"),
-    connection=OuterRef("connection"),
-    incident=OuterRef("incident"),
-    channel=OuterRef("channel"),
-    live_message__kind=LiveMessageKind.INCIDENT,
-    state__in=["waiting", "sending"],
-).exclude(pk=OuterRef("pk"))
-_IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_PENDING_THREAD_ROOT)
-_IS_ROUTINE = Q(page_level="", pager_state="")  # neither pages anyone nor changes a page at an external pager
+# Hung deliveries must hold neither a database connection nor the HTTP connections that rollback steps use.
+BULKHEAD = http_client.Bulkhead(http_client.Pool("notifications", 3 * destinations.MAX_CALLS), release_connection)
 
 
-def get_due_notifications() -> QuerySet[Notification]:
-    due = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=Now())
-    return due.exclude(_IS_BLOCKED)
+@dataclass(frozen=True)
+class DeliveryPolicy:
+    """What delivery needs to know about the features whose messages it sends.
+
+    `is_fixable` tells whether a rejection is worth retrying. `after_attempt` may change the notification, whose new
+    state is not yet saved, and returns whether a final state is to be recorded in the audit log.
+    """
+
+    get_send_method: Callable[[Notification], SendMethod]
+    is_fixable: Callable[[Notification, Outcome], bool]
+    after_attempt: Callable[[Notification, Outcome], bool]
+    get_recipient_label: Callable[[Notification], str]
 
 
-@periodic_task(
-    "deliver notifications", interval_seconds=2, due=[get_due_notifications, *dispatcher.list_sweep_conditions()]
-)
-def deliver_due() -> int:
-    """Queue any missed messages and send those that are due. Return the number delivered. Idempotent."""
-    run_phases(dispatcher.sweep)
-    due = get_due_notifications().alias(is_routine=_IS_ROUTINE)
-    due = due.order_by("is_routine", "subscribers", "next_attempt_at", "created_at")  # pages first, subscribers last
-    return sum(process_queue(due, _deliver, lease=LEASE_DURATION))  # each delivery can unblock later notices
+class Attempt(NamedTuple):
+    candidate: Candidate
+    lease: Lease[Notification]
 
 
-def get_due_page_notifications() -> QuerySet[Notification]:
-    return get_due_notifications().exclude(_IS_ROUTINE)
+class AttemptResult(NamedTuple):
+    outcome: Outcome
+    method: SendMethod | None = None  # None if the message could not be prepared
 
 
-@periodic_task(
-    "deliver pages", interval_seconds=2, due=[get_due_page_notifications], max_skip_seconds=PAGING_MAX_SKIP_SECONDS
-)
-def deliver_pages() -> int:
-    """Send the pages that are due, even while `deliver_due` waits for a slow provider. Return the number delivered."""
-    due = get_due_page_notifications().order_by("attempts", "next_attempt_at")  # a retry is likely to be slow again
-    return sum(process_queue(due, _deliver, lease=LEASE_DURATION))
+def deliver(due: QuerySet[Notification], policy: DeliveryPolicy) -> int:
+    """Send the notifications in `due`, concurrently, until none is left. Return the number delivered."""
 
+    def start_attempts(in_flight: Collection[Attempt]) -> dict[Future[AttemptResult], Attempt]:
+        started = {}
 
-def _deliver(notification_id: UUID) -> bool:
-    notification = _claim(notification_id)
-    if notification is None:
-        return False
-    outcome = _send(notification)
-    return _save_outcome(notification, outcome)
+        def start_attempt(candidate: Candidate) -> None:
+            if lease := destinations.claim(candidate):
+                started[start_thread(partial(_send, lease, policy), name="notification")] = Attempt(candidate, lease)
 
+        candidates = destinations.list_candidates(due, [attempt.candidate for attempt in in_flight])
+        process_each(candidates, start_attempt, key=lambda candidate: candidate.id, lease=destinations.LEASE_DURATION)
+        return started
 
-def mark_undelivered(connection: Connection, external_reference: str, reason: str) -> None:
-    """Mark a notification as failed because the provider accepted it but could not reach the recipient."""
-    notifications = Notification.objects.filter(connection=connection, external_reference=external_reference)
-    notifications.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH])
+    save = partial(_save_outcome, policy)
+    saved = process_concurrently(
+        start_attempts, save, key=lambda attempt: attempt.candidate.id, lease=destinations.LEASE_DURATION
+    )
+    return sum(saved)
 
 
 @transaction.atomic
 def mark_lost(notification: Notification, reason: str) -> None:
-    """Mark a delivered notification as failed because the provider did not act on it, and record that."""
+    """Mark a delivered notification as failed because the provider did not pass it on, and record that."""
     delivered = Notification.objects.filter(pk=notification.pk, state="delivered")
-    updated_count = delivered.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH])
-    if updated_count:
-        _record_delivery_event(notification, events.NOTICE_FAILED, reason)
+    if delivered.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH]):
+        recipient = notification.person.name if notification.person else ""
+        _record_delivery_event(notification, events.NOTICE_FAILED, recipient, reason)
 
 
 def cancel_pending_notifications(person: Person, reason: str) -> None:
@@ -126,154 +111,112 @@ def cancel_pending_notifications(person: Person, reason: str) -> None:
     notifications.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
-def _claim(notification_id: UUID) -> Notification | None:
-    """Lease the notification if it is still due. A crashed worker's lease expires and is reclaimed."""
-    now = database_now()
-    with transaction.atomic():
-        due = get_due_notifications().select_for_update(skip_locked=True, of=("self",))
-        due = due.select_related("connection", "approval_request", "device", "person__user", "person__organisation")
-        notification = due.filter(pk=notification_id).first()
-        if notification is not None:
-            if notification.state == "sending":
-                # The previous worker may have sent it before crashing, so it is no longer known to be unsent.
-                notification.unsent = False
-            notification.state = "sending"
-            notification.attempts += 1
-            notification.next_attempt_at = now + LEASE_DURATION
-            notification.save(update_fields=["state", "unsent", "attempts", "next_attempt_at"])
-    return notification
+def _send(lease: Lease[Notification], policy: DeliveryPolicy) -> AttemptResult:
+    """Make one attempt. Any error but a database outage becomes an outcome, so that the attempts come to an end."""
+    token = http_client.current_bulkhead.set(BULKHEAD)
+    try:
+        method = policy.get_send_method(lease.row)
+        return AttemptResult(_send_once(lease, method, policy), method)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return AttemptResult(Outcome(OutcomeKind.NOT_SENT, str(error)))
+    except Exception as error:
+        if is_connection_error(error):
+            raise
+        logger.exception("Could not send notification %s.", lease.row.pk)
+        return AttemptResult(
+            Outcome(OutcomeKind.AMBIGUOUS, f"Unexpected {type(error).__name__}. See the worker's log.")
+        )
+    finally:
+        http_client.current_bulkhead.reset(token)
 
 
-def _renew_lease(notification: Notification) -> bool:
-    """Extend the delivery lease. Return False if another worker has claimed the notification.
+def _send_once(lease: Lease[Notification], method: SendMethod, policy: DeliveryPolicy) -> Outcome:
+    """Send the notification, unless the provider shows that an earlier attempt delivered it."""
+    notification = lease.row
 
-    Every claim increments `attempts`, so it serves as a fencing token.
-    """
-    claim = Notification.objects.filter(pk=notification.pk, state="sending", attempts=notification.attempts)
-    updated_count = claim.update(next_attempt_at=database_now() + LEASE_DURATION)
-    return updated_count > 0
+    def renew_lease() -> bool:
+        is_held = lease.renew()
+        release_connection()
+        return is_held
 
-
-def _send(notification: Notification) -> Outcome:
-    """Send the notification, unless the provider shows that an earlier attempt delivered it.
-
-    Provider and decryption failures are returned as outcomes, not raised.
-    """
     attempt = AttemptContext(
         idempotency_key=str(notification.pk),
         attempt_id=str(uuid4()),
         marker=str(notification.pk),  # lets a later attempt find the message
         reason=notification.reason,
         deadline_seconds=TIMEOUT_SECONDS,
-        permit=lambda: _renew_lease(notification),  # called just before sending, as the lookup may outlast the lease
+        permit=renew_lease,  # called just before sending, as the lookup may outlast the lease
         run_started_at=notification.created_at,
     )
-    try:
-        method = get_send_method(notification)
-        may_have_been_sent = notification.attempts > 1 and not notification.unsent  # `unsent`: definitely not sent
-        if may_have_been_sent and method.find_existing:
-            observation = method.find_existing(attempt)
-            if observation.state is ObservedState.DESIRED:  # the message is already there
-                message_details = dict(observation.readings)
-                permalink = str(message_details.get("page") or "")
-                return Outcome(
-                    OutcomeKind.SUCCEEDED, observation.summary, evidence=message_details, external_url=permalink
-                )
-            if observation.state is ObservedState.UNREADABLE:  # the lookup failed
-                return _resend_unverified(method, attempt, notification, observation.summary)
-        return method.send(attempt)
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
-        return Outcome(OutcomeKind.NOT_SENT, str(error))
-
-
-def _resend_unverified(method: SendMethod, attempt: AttemptContext, notification: Notification, reason: str) -> Outcome:
-    """Handle a notification when the provider cannot tell whether an earlier attempt delivered it.
-
-    Return AMBIGUOUS, so that it is checked again later. After MAX_LOOKUP_ATTEMPTS, record an audit event and resend it,
-    because a duplicate is better than a lost message.
-    """
-    if notification.attempts <= MAX_LOOKUP_ATTEMPTS:
-        return Outcome(OutcomeKind.AMBIGUOUS, reason)
-    with transaction.atomic():
-        _record_delivery_event(notification, events.NOTICE_RESENT_UNVERIFIED, reason)
+    may_have_been_sent = notification.attempts > 1 and not notification.unsent
+    if may_have_been_sent and method.find_existing:
+        observation = method.find_existing(attempt)
+        if observation.state is ObservedState.DESIRED:  # the message is already there
+            details = dict(observation.readings)
+            permalink = str(details.get("page") or "")
+            return Outcome(OutcomeKind.SUCCEEDED, observation.summary, evidence=details, external_url=permalink)
+        if observation.state is ObservedState.UNREADABLE:
+            if notification.attempts <= MAX_LOOKUP_ATTEMPTS:
+                return Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
+            with transaction.atomic():  # a duplicate is better than a lost message
+                recipient = policy.get_recipient_label(notification)
+                _record_delivery_event(notification, events.NOTICE_RESENT_UNVERIFIED, recipient, observation.summary)
+    release_connection()
     return method.send(attempt)
 
 
 @transaction.atomic
-def _save_outcome(notification: Notification, outcome: Outcome) -> bool:
+def _save_outcome(policy: DeliveryPolicy, attempt: Attempt, result: AttemptResult) -> bool:
     """Save an attempt's outcome, and return True if the notification was delivered.
 
     If another worker has since claimed the notification, a failure is discarded, but a success is still saved.
     """
-    queryset = Notification.objects.select_for_update(of=("self",)).select_related(
-        "connection", "incident", "person", "device"
-    )
-    current = queryset.filter(pk=notification.pk, state__in=["waiting", "sending"]).first()
-    if current is None:
-        return False
-    # Every claim increments `attempts`, so a different count means that another worker has claimed it.
-    holds_lease = current.state == "sending" and current.attempts == notification.attempts
+    outcome, method = result
     succeeded = outcome.kind is OutcomeKind.SUCCEEDED
-    if not holds_lease and not succeeded:
+    rows = Notification.objects.filter(pk=attempt.candidate.id) if succeeded else attempt.lease.held
+    unfinished = rows.filter(state__in=["waiting", "sending"]).select_related("connection", "person", "device")
+    notification = unfinished.select_for_update(of=("self",), no_key=True).first()
+    if notification is None:
         return False
 
     # `unsent` is True only if every attempt definitely failed to send, so a retry need not check for a duplicate.
-    this_attempt_unsent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
-    earlier_attempts_unsent = notification.attempts == 1 or notification.unsent
-    current.unsent = this_attempt_unsent and earlier_attempts_unsent
-    current.last_error = "" if succeeded else mask_secret_link(current, outcome.message)[:MAX_ERROR_LENGTH]
-    _advance_state(current, outcome)
-    current.save()
-    return current.state == "delivered"
-
-
-def _advance_state(notification: Notification, outcome: Outcome) -> None:
-    """Mark the notification as delivered, abandoned or waiting for a retry. The caller saves it."""
-    if outcome.kind is OutcomeKind.SUCCEEDED:
+    earlier_attempts_unsent = attempt.lease.row.attempts == 1 or attempt.lease.row.unsent
+    notification.unsent = earlier_attempts_unsent and outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
+    notification.last_error = "" if succeeded else outcome.message[:MAX_ERROR_LENGTH]
+    notification.next_attempt_at = None
+    if succeeded:
         notification.state = "delivered"
         notification.delivered_at = database_now()
-        notification.next_attempt_at = None
         notification.external_reference = _get_external_reference(outcome)
         notification.external_url = _get_permalink(outcome)
-        _record_final_outcome(notification, outcome, events.NOTICE_DELIVERED)
-    elif _should_give_up(notification, outcome):
+    elif _should_give_up(notification, outcome, policy):
         notification.state = "given_up"
-        notification.next_attempt_at = None
-        _record_final_outcome(notification, outcome, events.NOTICE_FAILED)
     else:
-        mailing.prepare_retry(notification, outcome)
+        delay = BACKOFF.get_delay(notification.attempts, outcome.retry_after_seconds)
         notification.state = "waiting"
-        notification.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(notification, outcome))
-        _defer_other_emails(notification, outcome)
+        notification.next_attempt_at = database_now() + delay
+        if method and method.contacts_destination:
+            # The failure may concern only this message, so the others wait long only if the provider asks for that.
+            postponement = delay if outcome.retry_after_seconds else min(delay, destinations.MAX_POSTPONEMENT)
+            destinations.back_off(attempt.candidate, postponement)
+
+    is_reported = policy.after_attempt(notification, outcome) and (method is None or method.is_needed)
+    if is_reported and notification.state != "waiting":
+        event_kind = events.NOTICE_DELIVERED if succeeded else events.NOTICE_FAILED
+        _record_delivery_event(
+            notification, event_kind, policy.get_recipient_label(notification), notification.last_error
+        )
+    notification.save()
+    return succeeded
 
 
-def _defer_other_emails(notification: Notification, outcome: Outcome) -> None:
-    """If the portal's own mail server did not take this email, postpone its other queued emails until the same retry.
-
-    Otherwise each of them would wait for the unresponsive server in turn and delay all other notifications.
-    Pages are never postponed, because the failure may concern only this recipient.
-    """
-    uses_portal_mail_server = not notification.connection_id and not notification.device_id
-    if not uses_portal_mail_server or outcome.kind is not OutcomeKind.NOT_SENT:
-        return
-    waiting_emails = Notification.objects.filter(
-        _IS_ROUTINE, connection=None, delivery_channel=PersonalChannel.MAIL, state="waiting"
-    ).exclude(pk=notification.pk)
-    due = waiting_emails.filter(next_attempt_at__lt=notification.next_attempt_at).select_for_update(skip_locked=True)
-    due_ids = list(due.values_list("pk", flat=True))
-    Notification.objects.filter(pk__in=due_ids).update(
-        next_attempt_at=notification.next_attempt_at, last_error=notification.last_error
-    )
-
-
-def _record_final_outcome(notification: Notification, outcome: Outcome, event_kind: EventKind) -> None:
-    """Record in the audit log that a notification was delivered or abandoned."""
-    is_subscriber_batch = notification.subscribers > 0
-    if is_subscriber_batch:
-        is_first_failed_batch = mailing.finalize_notification(notification, outcome)  # also erases its addresses
-        if not is_first_failed_batch:
-            return  # the whole mailing was logged when it was queued
-    _record_delivery_event(notification, event_kind, notification.last_error)
+def _should_give_up(notification: Notification, outcome: Outcome, policy: DeliveryPolicy) -> bool:
+    """Return True if the error is permanent or the notification has used all its attempts."""
+    if outcome.kind is OutcomeKind.REJECTED and not outcome.retryable and not policy.is_fixable(notification, outcome):
+        return True
+    # Retry these for longer: replies wait for a thread's root, and a lost state change leaves a pager incident open.
+    is_awaited = notification.reason.startswith(THREAD_ROOT_PREFIX) or notification.trigger_id is not None
+    return notification.attempts >= (MAX_EXTENDED_ATTEMPTS if is_awaited else MAX_ATTEMPTS)
 
 
 def _get_external_reference(outcome: Outcome) -> str:
@@ -290,55 +233,26 @@ def _get_permalink(outcome: Outcome) -> str:
     return url if url.startswith(("https://", "http://")) and len(url) <= MAX_URL_LENGTH else ""
 
 
-def _should_give_up(notification: Notification, outcome: Outcome) -> bool:
-    """Return True if the error is permanent or the notification has used all its attempts."""
-    # A problem with the email sender's quota or credentials can be fixed, so it is retried too.
-    is_retryable = outcome.retryable or mailing.is_sender_rejection(notification, outcome)
-    is_permanent = outcome.kind is OutcomeKind.REJECTED and not is_retryable
-    # Retry these for longer: replies wait for a thread's root, and a lost state change leaves a pager incident open.
-    is_thread_root = notification.reason.startswith(THREAD_ROOT_PREFIX)
-    is_pager_state_change = notification.trigger_id is not None
-    max_attempts = MAX_EXTENDED_ATTEMPTS if is_thread_root or is_pager_state_change else MAX_ATTEMPTS
-    return is_permanent or notification.attempts >= max_attempts
-
-
-def _get_retry_delay(notification: Notification, outcome: Outcome) -> float:
-    backoff_seconds = BACKOFF_SECONDS[min(notification.attempts, len(BACKOFF_SECONDS)) - 1]
-    return max(backoff_seconds, outcome.retry_after_seconds or 0)
-
-
-def _record_delivery_event(notification: Notification, event_kind: EventKind, reason: str) -> None:
+def _record_delivery_event(notification: Notification, event_kind: EventKind, recipient: str, reason: str) -> None:
     """Write a delivery event to the audit log, unless it would be noise or disclose a private message."""
-    if event_kind is events.NOTICE_FAILED and is_obsolete(notification):
-        return  # the failure no longer matters, as when the on-call page has since been resolved
-    is_email_or_push = notification.connection is None
-    if is_email_or_push and notification.page_id is None:  # not an on-call page
-        was_delivered = event_kind is events.NOTICE_DELIVERED
-        was_no_longer_needed = reason == REQUEST_CLOSED_MESSAGE
-        if was_delivered or was_no_longer_needed:
-            return  # the related approval request already shows these outcomes
-    elif notification.connection and notification.recipients and get_chat_provider(notification.connection):
+    connection = notification.connection
+    if connection is None and notification.page_id is None and event_kind is events.NOTICE_DELIVERED:
+        return  # the notification log shows routine emails and push notifications
+    if connection and notification.recipients and get_chat_provider(connection):
         return  # only its recipients can see this chat message, and it may contain a personal token
 
-    first_line = notification.text.split("\n")[0]
+    transport = notification.transport_label
+    if notification.person:
+        channel = f"{recipient} via {transport}"
+    else:
+        channel = f"{transport} ({recipient})" if recipient else transport
     record_event(
         event_kind,
         notification.page or notification.alert or notification,  # the subject's environment decides who sees the event
         by=SYSTEM,
         incident=notification.incident_id,
-        channel=_describe_recipient(notification),
-        message=first_line[:MAX_EXCERPT_LENGTH],
+        channel=channel,
+        message=notification.text.partition("\n")[0][:MAX_EXCERPT_LENGTH],
         why=reason,
         attempts=notification.attempts,
     )
-
-
-def _describe_recipient(notification: Notification) -> str:
-    """Describe the recipient and transport, such as "Slack (#incidents)" or "Mia Castellano via Resend"."""
-    transport = get_transport_label(notification)
-    recipient = get_recipient_label(notification)
-    if notification.person:
-        return f"{recipient} via {transport}"
-    if transport and recipient:
-        return f"{transport} ({recipient})"
-    return transport or recipient

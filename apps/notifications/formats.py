@@ -5,21 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from apps.incidents.states import IncidentState
 from apps.notifications.models import PersonalChannel
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import SupportsChat
 from rollback_portal.sdk.contract import ActionCall, Provider
-
-STATUS_BY_PHASE = {  # status names in Statuspage and Cachet
-    IncidentState.INVESTIGATING: "investigating",
-    IncidentState.IDENTIFIED: "identified",
-    IncidentState.ROLLING_BACK: "identified",
-    IncidentState.MONITORING: "monitoring",
-    IncidentState.RESOLVED: "resolved",
-}
 
 MAX_PAGE_SUMMARY_LENGTH = 200  # the full text is behind the link
 
@@ -28,13 +19,14 @@ MAX_PAGE_SUMMARY_LENGTH = 200  # the full text is behind the link
 class MessageContent:
     """Provider-independent content of a message.
 
-    `phase` is the incident's phase when it was written. `thread` is the external reference that it follows up, if any.
+    `status` makes it a status update, and is named as in Statuspage and Cachet. `thread` is the external reference that
+    it follows up, if any.
     """
 
     text: str
     subject: str = ""
     title: str = ""
-    phase: str = ""
+    status: str = ""
     thread: str = ""
     audience: str = ""
     recipients: tuple[str, ...] = ()
@@ -57,9 +49,7 @@ def _build_email_call(content: MessageContent) -> ActionCall:
 
 def _build_status_page_call(content: MessageContent) -> ActionCall:
     """Build the provider call that creates, updates or resolves an incident on an external status page."""
-    provider_status = "investigating"
-    if content.phase:
-        provider_status = STATUS_BY_PHASE.get(IncidentState(content.phase), provider_status)
+    provider_status = content.status or "investigating"
     external_incident_id = content.thread
     if not external_incident_id:
         return ActionCall("create", {"name": content.title, "body": content.text, "status": provider_status})
@@ -70,8 +60,7 @@ def _build_status_page_call(content: MessageContent) -> ActionCall:
 
 def _build_paging_call(content: MessageContent) -> ActionCall:
     """Build the call that pages someone, or that updates an incident at a paging provider such as PagerDuty."""
-    incident_state = content.phase
-    if not incident_state:  # a page, rather than an incident update
+    if not content.status:  # a page, rather than an incident update
         summary = content.subject or content.title or content.text
         return ActionCall("trigger", {"summary": summary[:MAX_PAGE_SUMMARY_LENGTH]})
 
@@ -84,7 +73,7 @@ def _build_paging_call(content: MessageContent) -> ActionCall:
             "subject": content.subject or content.title,
         }
         return ActionCall("status_update", params)
-    if incident_state == IncidentState.RESOLVED:
+    if content.status == "resolved":
         return ActionCall("resolve", {"incident": provider_incident_id, "resolution": content.text})
     return ActionCall("note", {"incident": provider_incident_id, "content": content.text})
 

@@ -183,3 +183,10 @@ class Notification(OrganisationRow):
         """The connection, asserted to be set. Only personal notices can lack one."""
         assert self.connection is not None
         return self.connection
+
+    @property
+    def transport_label(self) -> str:
+        """The name of its connection or device, or "Email" for the portal's email backend."""
+        if self.connection is not None:
+            return self.connection.name
+        return self.device.name if self.device else "Email"

@@ -8,25 +8,18 @@ from functools import partial
 from typing import Unpack
 from uuid import UUID
 
+from django.db.models import Model
+
 from apps.accounts.models import Person
 from apps.accounts.people.invitations import is_email_configured
 from apps.accounts.scopes import Scope
-from apps.approvals.models import ApprovalRequest
-from apps.chat.accounts import get_linked_accounts
-from apps.incidents.models import Incident, Severity
 from apps.notifications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
 from apps.notifications.outbox import RelatedObjects
+from apps.notifications.people.chat_accounts import get_linked_accounts
 from apps.notifications.people.messages import enqueue_for_person
 from apps.notifications.scoped_channels import find_connection, list_connections
 from apps.providers.models import Connection
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
-
-URGENT_SEVERITIES = (Severity.P0, Severity.P1)  # only these may wake people
-
-
-def is_urgent(incident: Incident | None) -> bool:
-    """Return True if the incident is severe enough to override quiet hours and to page."""
-    return incident is not None and incident.severity in URGENT_SEVERITIES
 
 
 class RecipientChannels:
@@ -88,7 +81,7 @@ def notify_people(
     link_url: str,
     urgent_ids: Collection[UUID] = (),  # people whose quiet hours are overridden
     phone_alert_ids: Collection[UUID] = (),  # people who also get an SMS and a call
-    requests_by_person: Mapping[Person, ApprovalRequest] | None = None,  # what each person is notified about
+    requests_by_person: Mapping[Person, Model] | None = None,  # what each person is notified about
     **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue each person's email, push and phone notifications, and return how many are new. Does not post to chat."""

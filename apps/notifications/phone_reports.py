@@ -20,9 +20,9 @@ def handle_webhook(sender: object, *, connection: Connection, payload: dict[str,
     receipt = provider.arrival(payload)
     if receipt is None or not receipt.name:
         return
-    message_id = receipt.name
+    notifications = Notification.objects.filter(connection=connection, external_reference=receipt.name)
     if receipt.arrived:
-        notifications = Notification.objects.filter(connection=connection, external_reference=message_id, shown_at=None)
-        notifications.update(shown_at=database_now())
-    else:
-        delivery.mark_undelivered(connection, message_id, receipt.reason)
+        notifications.filter(shown_at=None).update(shown_at=database_now())
+        return
+    for notification in notifications:
+        delivery.mark_lost(notification, receipt.reason)

@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol, runtime_checkable
 from uuid import UUID
 
 from apps.accounts.scopes import get_scope
 from apps.deployments.models import EnvironmentConnection
-from apps.incidents.models import Incident
 from apps.providers.models import Connection
+from apps.timeline.isolation.foreign_keys import OrganisationRow
 
 CHAT_ROLE = "chat"
+
+
+@runtime_checkable
+class MultiEnvironmentSubject(Protocol):
+    """A subject, such as an incident, that affects other environments besides its primary one."""
+
+    def list_additional_environment_ids(self) -> list[UUID]: ...
 
 
 def find_connection(role: str, subject: object, organisation_id: UUID) -> Connection | None:
@@ -32,8 +40,7 @@ def list_connections(role: str, subject: object, organisation_id: UUID) -> list[
     if connections or not scope:  # an empty scope has already searched the whole organisation
         return connections
 
-    # An incident falls back to the other environments that it affects.
-    if isinstance(subject, Incident):
+    if isinstance(subject, MultiEnvironmentSubject):
         return list_additional_connections(role, subject)
     # Anything else falls back to the organisation's connection with this role, if there is exactly one.
     organisation_connections = Connection.objects.filter(pk__in=environment_links.values("connection"))
@@ -41,20 +48,20 @@ def list_connections(role: str, subject: object, organisation_id: UUID) -> list[
     return candidates if len(candidates) == 1 else []
 
 
-def list_additional_connections(role: str, incident: Incident) -> list[Connection]:
-    """Return the connections with this role in the incident's additional environments."""
-    environment_ids = [row.environment_id for row in incident.affected_environments.all()]
-    return _list_environment_connections(role, environment_ids) if environment_ids else []
+def list_additional_connections(role: str, subject: MultiEnvironmentSubject) -> list[Connection]:
+    """Return the connections with this role in the subject's additional environments."""
+    return _list_environment_connections(role, subject.list_additional_environment_ids())
 
 
-def list_run_connections(role: str, incident: Incident, *environment_ids: UUID | None) -> list[Connection]:
-    """Return the distinct connections with this role in the given environments, then those of the incident."""
-    other_ids = [pk for pk in environment_ids if pk is not None and pk != incident.environment_id]
-    run_connections = _list_environment_connections(role, other_ids) if other_ids else []
-    incident_connections = list_connections(role, incident, incident.organisation_id)
-    return list(dict.fromkeys(run_connections + incident_connections))
+def list_run_connections(role: str, subject: OrganisationRow, *environment_ids: UUID | None) -> list[Connection]:
+    """Return the distinct connections with this role in the given environments, then those of `subject`."""
+    other_ids = [pk for pk in environment_ids if pk is not None and pk != get_scope(subject).environment]
+    connections = _list_environment_connections(role, other_ids)
+    return list(dict.fromkeys(connections + list_connections(role, subject, subject.organisation_id)))
 
 
-def _list_environment_connections(role: str, environment_ids: Sequence[UUID | None]) -> list[Connection]:
+def _list_environment_connections(role: str, environment_ids: Sequence[UUID]) -> list[Connection]:
+    if not environment_ids:
+        return []
     links = EnvironmentConnection.objects.filter(environment__in=environment_ids, role=role)
     return list(Connection.objects.filter(pk__in=links.values("connection")).order_by("pk"))

@@ -14,18 +14,16 @@ from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField, Value
 from django.db.models.functions import Concat, Now
 
 from apps.accounts.scopes import get_scope
-from apps.communications.dispatcher import SWEEP_WINDOW
+from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.alert_incidents import format_title
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.duplicates import build_incident_filter, select_survivor_field
-from apps.incidents.models import AffectedEnvironment, Incident
+from apps.incidents.models import URGENT_SEVERITIES, AffectedEnvironment, Incident
 from apps.incidents.scope import get_environment_ids
 from apps.notifications.models import Notification
-from apps.notifications.outbox import enqueue
-from apps.notifications.personal_messages import URGENT_SEVERITIES
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_additional_connections
 from apps.paging import lifecycle, messages
 from apps.paging.models import Page
@@ -44,7 +42,7 @@ def get_unannounced_detections() -> QuerySet[IncidentDetection]:
         incident=OuterRef("survivor_id"), environment__in=chat_environments
     )
     has_chat = Q(survivor_environment__in=chat_environments) | Exists(affected_with_chat)
-    needs_chat_message = Q(raised_at__gt=Now() - SWEEP_WINDOW) & has_chat
+    needs_chat_message = Q(raised_at__gt=Now() - timedelta(hours=1)) & has_chat
     needs_page = Q(severity__in=URGENT_SEVERITIES, raised_at__gt=Now() - URGENT_SWEEP_WINDOW)
     has_open_survivor = Q(incident__merged_into__isnull=False, incident__merged_into__resolved_at=None)
     is_incident_open = Q(incident__resolved_at=None) | has_open_survivor
@@ -169,7 +167,7 @@ def _announce(incident: Incident, cause: lifecycle.PageCause) -> int:
         lifecycle.trigger(page, _list_connections(PAGING_ROLE, incident))
         queued_count = page.notifications.count()
     for chat in _list_connections(CHAT_ROLE, incident):
-        queued_count += enqueue(
+        queued_count += enqueue_in_thread(
             chat,
             messages.format_body_with_link(page),
             reason=key,

@@ -14,6 +14,7 @@ from django.db.models import Q, QuerySet
 from apps.accounts.scopes import Scope
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
 from apps.paging.models import PageState
@@ -46,7 +47,7 @@ def enqueue_trigger(
     fields: NotificationFields = {**related}
     incident = related.get("incident")
     # Track the page's state only if it must be resolved at the pager later. A generic HTTP endpoint keeps no state.
-    if incident and not incident.resolved_at and pager.provider in list_pager_slugs():
+    if isinstance(incident, Incident) and not incident.resolved_at and pager.provider in list_pager_slugs():
         fields["pager_state"] = PageState.TRIGGERED
     return enqueue(pager, text, reason=reason, scopes=scopes, subject=subject, **fields)
 

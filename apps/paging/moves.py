@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import timedelta
 
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
-from apps.communications.dispatcher import SWEEP_WINDOW
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.events import MOVED
-from apps.incidents.models import Incident
+from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.incidents.scope import get_environment_ids
-from apps.notifications.personal_messages import URGENT_SEVERITIES, is_urgent
+from apps.incidents.terms import is_urgent
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.paging import lifecycle, recipients
 from apps.paging.alert_paging import has_unannounced_signal
@@ -34,7 +34,7 @@ def get_moved_incidents() -> QuerySet[Incident]:
     pages = Page.objects.filter(incident=OuterRef("pk"))
     has_page_from_before_move = Exists(pages.filter(resolved_at=None, routed_at__lt=OuterRef("moved_at")))
     has_page_since_move = Exists(pages.filter(routed_at__gte=OuterRef("moved_at")))
-    is_recent_move_without_page = Q(moved_at__gt=Now() - SWEEP_WINDOW) & ~has_page_since_move
+    is_recent_move_without_page = Q(moved_at__gt=Now() - timedelta(hours=1)) & ~has_page_since_move
 
     # A team with a chat but no paging service learns of the incident from the chat, so it gets no first page.
     links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"))

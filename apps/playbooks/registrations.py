@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.people.erasure import register_erasure_cleanup
 from apps.accounts.roles.staffing import register_role_requirements
@@ -7,7 +7,6 @@ from apps.approvals.rules.procedures import register_procedure_provider
 from apps.playbooks import library, lifecycle, review, shipped
 from apps.playbooks.editor import unsaved
 from apps.playbooks.views import contexts
-from apps.timeline.audit_log import event_recorded
 
 # Approval requests: called when a request is decided.
 register_decision_handlers(
@@ -17,8 +16,6 @@ register_decision_handlers(
     section=contexts.build_review_section,
 )
 
-# Audit events: called after each commit. A new environment gets the built-in playbooks.
-event_recorded.connect(shipped.on_event_recorded, dispatch_uid="playbooks.shipping")
 
 # People: data to delete when a person is erased.
 register_erasure_cleanup(unsaved.discard_all)

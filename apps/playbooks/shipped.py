@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.events import ENVIRONMENT_CHANGED, ENVIRONMENT_CREATED
@@ -17,6 +16,8 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.lifecycle import publish_built_in
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM, System
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
 PLAYBOOKS_DIR = Path(__file__).resolve().parents[2] / "playbooks"
@@ -66,13 +67,9 @@ def publish_applicable(organisation: Organisation, *, by: Person | System = SYST
     return [playbook for playbook in published if playbook is not None]  # None if it was created concurrently
 
 
-def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
-    """Publish the applicable playbooks when an environment is created or changed.
-
-    This only makes them available sooner: `bin/portal prepare` does the same for every organisation at each start.
-    """
-    if kind in (ENVIRONMENT_CREATED.name, ENVIRONMENT_CHANGED.name):
-        publish_applicable(Organisation.objects.get(pk=organisation_id))
+@event_handler("publish built-in playbooks", ENVIRONMENT_CREATED, ENVIRONMENT_CHANGED, eager=True)
+def publish_for_environment(event: Event) -> None:
+    publish_applicable(event.organisation)
 
 
 def _list_environments(organisation: Organisation) -> list[Environment]:

@@ -8,14 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from django.db import transaction
-from django.db.models import Exists, Model, OuterRef, Q, QuerySet
+from django.db.models import Model, Q, QuerySet
 
 from apps.accounts import events as account_events
 from apps.approvals import events as approval_events
 from apps.chat import events as chat_events
-from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.detection import events as detection_events
@@ -28,14 +25,14 @@ from apps.playbooks import events as playbook_events
 from apps.providers import events as provider_events
 from apps.providers.models import Connection, Runner
 from apps.readiness import rechecks
-from apps.readiness.models import AuditLogCursor, EnvironmentReadiness
+from apps.readiness.models import EnvironmentReadiness
 from apps.rollbacks import events as rollback_events
 from apps.rollbacks.models import Rollback
 from apps.status_pages import events as status_page_events
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.models import ChainHead, Event
+from apps.timeline.consumers import event_batch_handler
+from apps.timeline.models import Event
 
-MAX_EVENTS_PER_PASS = 5000  # a longer backlog is not read, and every environment is checked instead
 MAX_URGENT_ENVIRONMENTS = 20  # a change that affects more must not delay the checks of releases and failures
 
 MARK_EVENTS = (deployment_events.MARKED_GOOD, deployment_events.MARKED_UNFIT)  # they apply to the whole release
@@ -134,51 +131,14 @@ APPROVER_EVENTS = (
     status_page_events.ROUTE_CREATED,
     status_page_events.ROUTE_RETIRED,
 )
-RELEVANT_KINDS = frozenset(kind.name for kind in (*RELEASE_EVENTS, *CONFIGURATION_EVENTS, *APPROVER_EVENTS))
 MARK_KINDS = frozenset(kind.name for kind in MARK_EVENTS)
 SCOPED_MODELS = (Environment, Deployment, Service, Incident, Rollback, Drill, Connection, Runner)
 
 
-def get_unread_heads() -> QuerySet[ChainHead]:
-    """Return the heads of the audit logs that have events beyond their cursor."""
-    current_cursor = AuditLogCursor.objects.filter(organisation=OuterRef("organisation"), seq=OuterRef("seq"))
-    return ChainHead.objects.filter(~Exists(current_cursor), seq__gt=0)
-
-
-@periodic_task(
-    "request readiness checks after events", interval_seconds=5, due=[get_unread_heads], max_skip_seconds=None
-)
-def read_new_events() -> int:
-    """Request the rechecks that new events call for, and return how many organisations had new events."""
-    return sum(process_each(get_unread_heads().values_list("organisation", flat=True), _advance_cursor))
-
-
-@transaction.atomic
-def _advance_cursor(organisation_id: UUID) -> bool:
-    """Request rechecks for the organisation's unread audit events, and move its cursor past them.
-
-    Return False if another worker has locked the cursor.
-    """
-    AuditLogCursor.objects.bulk_create([AuditLogCursor(organisation_id=organisation_id)], ignore_conflicts=True)
-    cursors = AuditLogCursor.objects.select_for_update(no_key=True, skip_locked=True)
-    cursor = cursors.filter(organisation=organisation_id).first()
-    if cursor is None:
-        return False
-
-    # Events get their sequence numbers at commit, so none can appear behind the cursor later.
-    latest_seq = ChainHead.objects.get(organisation=organisation_id).seq
-    unread_count = latest_seq - cursor.seq
-    if unread_count > MAX_EVENTS_PER_PASS:  # too many to read, so assume that every environment is affected
-        _request_rechecks(organisation_id, changed_ids=[], dependent=Environment.objects.all())
-    else:
-        new_events = Event.objects.filter(organisation=organisation_id, seq__gt=cursor.seq, seq__lte=latest_seq)
-        relevant_events = new_events.filter(kind__in=RELEVANT_KINDS).only("kind", "subject_kind", "subject_id")
-        if events := list(relevant_events):
-            changed_ids = _list_changed_environment_ids(events)
-            _request_rechecks(organisation_id, changed_ids, dependent=_filter_dependent_environments(events))
-    cursor.seq = latest_seq
-    cursor.save(update_fields=["seq"])
-    return True
+@event_batch_handler("request readiness checks", *RELEASE_EVENTS, *CONFIGURATION_EVENTS, *APPROVER_EVENTS)
+def request_checks(events: Sequence[Event]) -> None:
+    changed_ids = _list_changed_environment_ids(events)
+    _request_rechecks(events[0].organisation_id, changed_ids, dependent=_filter_dependent_environments(events))
 
 
 def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:

@@ -34,7 +34,7 @@ class EnvironmentReadiness(OrganisationRow):
 
 
 class AuditLogCursor(OrganisationRow):
-    """The last of an organisation's audit events that has been examined for changes that affect readiness."""
+    """Superseded by `timeline.EventCursor`. The previous version still writes to this table during an upgrade."""
 
     seq = models.BigIntegerField(default=0)
 

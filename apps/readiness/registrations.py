@@ -1,6 +1,6 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.readiness import rechecks
+from apps.readiness import change_events, rechecks
 from apps.releases.targets.listeners import register_target_listener
 
 register_target_listener(rechecks.request_recheck_if_started)

@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.providers.connections.webhooks import hook_received
@@ -6,12 +6,8 @@ from apps.releases.gate import redeployment
 from apps.releases.targets import image_checks
 from apps.releases.tracking import host_polling
 from apps.releases.verification import retries
-from apps.timeline.audit_log import event_recorded
 
 register_decision_handlers(redeployment.APPROVAL_KIND, granted=redeployment.on_granted, facts=redeployment.list_facts)
 
 # A webhook from a hosting provider triggers an immediate poll for the live release.
 hook_received.connect(host_polling.handle_webhook, dispatch_uid="releases.host_polling")
-
-event_recorded.connect(image_checks.on_event_recorded, dispatch_uid="releases.image_checks")
-event_recorded.connect(retries.on_event_recorded, dispatch_uid="releases.verification_retries")

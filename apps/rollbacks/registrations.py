@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.people.erasure import register_erasure_blocker
 from apps.approvals.requests.lifecycle import register_decision_handlers

@@ -1,4 +1,4 @@
-"""Registers this app's callbacks with the hooks and signals of other modules."""
+"""Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.incidents.commitments import register_follow_up_source
@@ -7,8 +7,7 @@ from apps.providers.connections.webhooks import hook_received
 from apps.status_pages import removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, subscriptions
-from apps.status_pages.updates import approval, playbook_messages, posting
-from apps.timeline.audit_log import event_recorded
+from apps.status_pages.updates import approval, auto_rollback_updates, playbook_messages, posting, resolution
 
 register_decision_handlers(approval.KIND, granted=approval.publish_approved, facts=approval.list_facts)
 register_decision_handlers(
@@ -20,5 +19,3 @@ register_merge_handler(posting.transfer_update_deadline)
 register_follow_up_source(posting.iter_commitments)
 register_follow_up_source(playbook_messages.iter_commitments)
 hook_received.connect(mailing.handle_webhook)
-event_recorded.connect(removed_references.on_event_recorded, dispatch_uid="communications.removed_references")
-event_recorded.connect(subscriptions.on_event_recorded, dispatch_uid="communications.subscriptions")

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from uuid import UUID
-
-from django.db import transaction
-from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
 from apps.providers import events as provider_events
 from apps.status_pages import events
 from apps.status_pages.models import Maintenance, Route, StatusPage
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 
 def get_route_warning(route: Route) -> str:
@@ -43,30 +39,11 @@ def get_maintenance_warning(maintenance: Maintenance) -> str:
     return ""
 
 
-def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
-    """Unset a removed email connection without waiting for the periodic task."""
-    if kind == provider_events.REMOVED.name:
-        _unset_connection(organisation_id)
-
-
-def get_pages_with_removed_connection() -> QuerySet[StatusPage]:
-    return StatusPage.objects.filter(mail__removed_at__isnull=False)
-
-
-@periodic_task("unset removed status page connections", interval_seconds=60, due=[get_pages_with_removed_connection])
-def unset_removed_connections() -> int:
-    """Turn off subscriber emails wherever their connection was removed. Return the number of status pages changed."""
-    organisation_ids = get_pages_with_removed_connection().values_list("organisation", flat=True)
-    return sum(process_each(organisation_ids, _unset_connection))
-
-
-@transaction.atomic
-def _unset_connection(organisation_id: UUID) -> bool:
-    pages = get_pages_with_removed_connection().select_for_update(of=("self",))
-    page = pages.filter(organisation_id=organisation_id).first()
-    if page is None:
-        return False
-    page.mail = None
-    page.save(update_fields=["mail", "changed_at"])
-    record_event(events.SUBSCRIBER_EMAILS_DISABLED, page, by=SYSTEM)
-    return True
+@event_handler("unset removed status page connections", provider_events.REMOVED, eager=True)
+def unset_removed_connection(event: Event) -> None:
+    """Turn off subscriber emails if their connection was removed."""
+    pages = StatusPage.objects.filter(organisation_id=event.organisation_id, mail__removed_at__isnull=False)
+    if page := pages.select_for_update(of=("self",)).first():
+        page.mail = None
+        page.save(update_fields=["mail", "changed_at"])
+        record_event(events.SUBSCRIBER_EMAILS_DISABLED, page, by=SYSTEM)

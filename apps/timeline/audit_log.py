@@ -7,21 +7,18 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date, datetime
+from functools import partial
 from typing import Protocol, TypeAlias
 from uuid import UUID
 
 from django.db import models
-from django.dispatch import Signal
 from django.utils import timezone
 
-from apps.core.discovery import discover
+from apps.timeline import consumers
 from apps.timeline.audit import batch
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from apps.timeline.models import Event, EventQuerySet, JsonValue
-
-event_recorded = Signal()  # sent after commit; only a hint, as a sweep finds missed events
-
 
 # A value that `record_event` accepts as a detail. UUIDs, dates and times are stored as strings.
 DetailValue: TypeAlias = (
@@ -132,11 +129,8 @@ def _get_organisation_id(subject: models.Model) -> UUID:
 
 
 def _send_signal_on_commit(event: Event) -> None:
-    def send() -> None:
-        discover("registrations")  # connects the receivers
-        event_recorded.send_robust(Event, event_id=event.pk, kind=event.kind, organisation_id=event.organisation_id)
-
-    batch.after_commit(send)
+    """Wake the consumers of the event. If the signal is lost, a worker finds the event by polling."""
+    batch.after_commit(partial(consumers.wake, event))
 
 
 def _get_pk(instance_or_pk: models.Model | UUID | None) -> UUID | None:

@@ -17,8 +17,8 @@ class EventKind:
     """`name` is "<noun>.<past participle>"; `template` has {placeholders} filled from the event's details.
 
     A `verbose` kind is a low-level automated step. It appears in the audit log, the API and the full timeline, but not
-    in summaries. `sends_signal=False` is for a kind that no app reacts to, and spares a command that records it from
-    importing the receivers of `event_recorded`.
+    in summaries. `sends_signal=False` is for a kind without an eager handler, and spares a command that records it
+    from importing the handlers.
     """
 
     name: str

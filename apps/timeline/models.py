@@ -4,9 +4,10 @@ from typing import Any, TypeAlias
 
 from django.db import models
 from django.db.models import Q
+from django.db.models.functions import Now
 from django.db.models.sql.compiler import SQLCompiler
 
-from apps.timeline.isolation.foreign_keys import FrequentRow, TenantForeignKey
+from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, TenantForeignKey
 
 JsonValue: TypeAlias = "str | int | float | list[JsonValue] | dict[str, JsonValue] | None"
 
@@ -88,6 +89,12 @@ class Event(FrequentRow):
     def __str__(self) -> str:
         return self.text
 
+    @property
+    def committed_seq(self) -> int:
+        """The sequence number of an event that was read after its commit."""
+        assert self.seq is not None
+        return self.seq
+
 
 class ChainHead(models.Model):
     """The head of an organisation's hash chain. Locked briefly at the end of each transaction that records events."""
@@ -103,3 +110,27 @@ class ChainHead(models.Model):
 
     def __str__(self) -> str:
         return f"{self.organisation_id} #{self.seq}"
+
+
+class EventCursor(OrganisationRow):
+    """The sequence number up to which an event handler has consumed the organisation's audit log."""
+
+    handler = models.CharField(max_length=80)
+    seq = models.BigIntegerField()
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["organisation", "handler"], name="one_cursor_per_handler")]
+
+
+class FailedEvent(OrganisationRow):
+    """An event for which a handler raised. The row is deleted when a retry succeeds."""
+
+    handler = models.CharField(max_length=80)
+    event = TenantForeignKey(Event, related_name="+", db_index=False)
+    error_type = models.CharField(max_length=200)  # not the message, which can contain an organisation's data
+    attempts = models.PositiveIntegerField(default=1)
+    first_failed_at = models.DateTimeField(db_default=Now())
+    next_attempt_at = models.DateTimeField()
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["event", "handler"], name="one_failure_per_event_and_handler")]

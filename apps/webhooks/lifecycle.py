@@ -21,6 +21,7 @@ from apps.deployments.validation import clean_name
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers import encryption
 from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.consumers import get_latest_seq
 from apps.timeline.models import Event
 from apps.webhooks import events, outbox, sending
 from apps.webhooks.models import MAX_NAME_LENGTH, DisabledReason, WebhookDelivery, WebhookEndpoint
@@ -55,7 +56,8 @@ def create(url: str, event_names: Collection[str], *, by: Person, name: str = ""
         masked_url=sending.mask_url(url),
         events=sorted(set(event_names)),
         owner=by,
-        cursor=outbox.get_latest_seq(by.organisation_id),
+        start_seq=get_latest_seq(by.organisation_id),
+        cursor=get_latest_seq(by.organisation_id),
     )
     issued = _save_with_new_secret(endpoint, sending.Credentials(url=url))
     event_list = ", ".join(endpoint.events)

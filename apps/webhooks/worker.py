@@ -42,11 +42,11 @@ class Claim:
 @periodic_task(
     "deliver webhooks",
     interval_seconds=2,
-    due=[outbox.get_lagging_endpoints, outbox.get_due_endpoints],
+    due=[outbox.get_due_endpoints],
     max_skip_seconds=None,
 )
 def deliver_webhooks() -> int:
-    """Queue and send deliveries until none is due or in flight. Return the number of attempts."""
+    """Send deliveries until none is due or in flight. Return the number of attempts."""
     in_flight: dict[Future[sending.AttemptResult], Claim] = {}
 
     def start_attempt(endpoint_id: UUID) -> None:
@@ -59,7 +59,6 @@ def deliver_webhooks() -> int:
 
     attempt_count = 0
     while True:
-        process_each(outbox.get_lagging_endpoints().values_list("pk", flat=True), outbox.queue_new_events)
         capacity = sending.POOL.max_connections - len(in_flight)
         process_each(outbox.get_due_endpoints().values_list("pk", flat=True), start_attempt, limit=capacity)
         if not in_flight:

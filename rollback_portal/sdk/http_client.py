@@ -87,6 +87,20 @@ class Pool:
 
 
 @dataclass(frozen=True)
+class Bulkhead:
+    """Keeps a thread's slow requests from holding what others need, whichever adapter sends them.
+
+    They use `pool`, and `release_resources` is called before each.
+    """
+
+    pool: Pool
+    release_resources: Callable[[], None]
+
+
+current_bulkhead: ContextVar[Bulkhead | None] = ContextVar("current_bulkhead", default=None)
+
+
+@dataclass(frozen=True)
 class Route:
     """Per-server network settings: a custom CA certificate (PEM), an egress policy override and mutual TLS.
 
@@ -200,6 +214,9 @@ def send(
     Raises NotSentError or ResponseLostError; their messages contain no secrets.
     """
     limits = limits or Limits()
+    if bulkhead := current_bulkhead.get():
+        bulkhead.release_resources()
+        request = replace(request, route=replace(request.route, pool=bulkhead.pool))
     display_path = request.display_path or _get_url_path(request.url)
     _notify_listener(request, f"→ {request.method} {display_path}")
     try:

@@ -24,11 +24,12 @@ from apps.deployments.models import Deployment, Environment, EnvironmentConnecti
 from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.readiness import change_events, checking, polled_inputs, rechecks
+from apps.readiness import checking, polled_inputs, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets import image_checks, image_lookup
 from apps.releases.targets import probe as target_probe
 from apps.releases.tracking.host import fetch_host_report
+from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from tests.accounts.factories import PersonFactory
 from tests.benchmarks import monitoring
@@ -210,7 +211,7 @@ def _create_environments(simulators: Simulators, server_url: str, count: int) ->
     target = next(deployment for deployment in hosted if deployment.reference != template.live.reference)
     DeploymentFactory(environment=template, reference=target.reference, deployed_at=target.created_at, good=True)
     target_probe.probe_targets(template)
-    change_events.read_new_events()
+    consume_events()
     monitoring.copy_environment(Environment.objects.get(), count - 1)
     rechecks.schedule_new_environments()
     EnvironmentReadiness.objects.update(throttled_until=Now() + DAY, checked_at=Now(), inputs_checked_at=Now())

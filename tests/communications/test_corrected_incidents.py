@@ -8,7 +8,6 @@ import pytest
 from django.utils import timezone
 
 from apps.chat import live_messages
-from apps.communications import dispatcher
 from apps.communications.incidents.routes import create_route
 from apps.incidents import lifecycle, merging
 from apps.incidents.models import Incident
@@ -18,6 +17,7 @@ from apps.status_pages.models import StatusPage, Update
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update
+from apps.timeline.consumers import consume_events
 from tests.communications.support.paging_routes import PAGERDUTY_INCIDENT_ID, get_pagerduty_incident, pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -123,7 +123,7 @@ def test_past_incident_notifies_no_one_and_shows_its_duration(organisation, envi
     past = IncidentFactory(
         environment=environment, by=ian, started_at=started_at, resolved_at=ended_at, externally_visible=True
     )
-    dispatcher.sweep()
+    consume_events()
     assert not Notification.objects.exists()
     assert [entry.created_at for entry in build_page().past[0].entries] == [ended_at, started_at]
     status = build_status(Incident.objects.with_related().get(pk=past.pk))
@@ -134,7 +134,6 @@ def test_sweep_announces_a_backdated_resolution(environment, ian):
     started_at = timezone.now() - timedelta(days=2)
     incident = IncidentFactory(environment=environment, started_at=started_at)
     post_update(incident, by=ian, audience="public", text="Payments fail.")
-    with dispatcher.muted():  # as if the process had crashed after the commit
-        lifecycle.resolve(incident, by=ian, resolved_at=started_at + timedelta(hours=1))
-    dispatcher.sweep()
+    lifecycle.resolve(incident, by=ian, resolved_at=started_at + timedelta(hours=1))
+    consume_events()
     assert incident.updates.filter(phase="resolved").count() == 1

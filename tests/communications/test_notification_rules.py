@@ -10,7 +10,6 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists.lifecycle import create_checklist
-from apps.communications import dispatcher
 from apps.communications.channels import get_channel_inventory
 from apps.communications.direct_messages import send_update_reminders
 from apps.communications.incidents.routes import create_route, retire_route
@@ -19,14 +18,15 @@ from apps.incidents import lifecycle
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Incident
 from apps.incidents.terms import set_clients
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
 from apps.status_pages.models import Route, Update
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.resolution import post_resolution
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 
 
@@ -64,7 +64,7 @@ def test_update_is_emailed_only_to_its_audience(incident, ian, agencies, provide
     post_update(incident, by=ian, audience="public", text="Some pages fail to load.", next_update_minutes=15)
     assert len(list_notice_texts(agencies)) == 1
     assert "Some pages fail to load." in list_notice_texts(agencies)[0]
-    delivery.deliver_due()
+    deliver_messages()
     emails = [entry for entry in provider_simulators.journal("resend") if entry["method"] == "POST"]
     assert len(emails) == 1
     assert "a@agency.example" in str(emails)
@@ -79,8 +79,8 @@ def test_sweep_routes_missed_update_once(incident, ian, agencies, hours):
     # Simulate a lost signal: the update exists but was never routed.
     Notification.objects.all().delete()
     Update.objects.update(routed_at=None)
-    dispatcher.sweep()
-    dispatcher.sweep()
+    consume_events()
+    consume_events()
     assert len(list_notice_texts(agencies)) == 1
 
 
@@ -94,7 +94,7 @@ def test_updates_continue_same_thread_and_status_entry(
     for text in ("First words", "Second words"):
         post_update(incident, by=ian, audience="public", text=text)
     for _ in range(3):
-        delivery.deliver_due()
+        deliver_messages()
     assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
     posts = [entry for entry in provider_simulators.journal("slack") if "chat.postMessage" in entry["path"]]
     threads = [
@@ -111,13 +111,13 @@ def test_updates_continue_same_thread_and_status_entry(
 def test_updates_keep_order_after_outage(incident, ian, agencies, provider_simulators):
     provider_simulators.inject_fault("status", slug="resend", status=503, times=1)
     post_update(incident, by=ian, audience="public", text="First words")
-    delivery.deliver_due()
+    deliver_messages()
     post_update(incident, by=ian, audience="public", text="Second words")
-    assert delivery.deliver_due() == 0  # the second waits for the first
+    assert deliver_messages() == 0  # the second waits for the first
     Notification.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
-    delivery.deliver_due()
+    deliver_messages()
     Notification.objects.filter(state="waiting").update(next_attempt_at=timezone.now() - timedelta(seconds=1))
-    delivery.deliver_due()
+    deliver_messages()
     first, second = agencies.notifications.order_by("created_at")
     assert (first.state, second.state) == ("delivered", "delivered")
     assert first.delivered_at < second.delivered_at
@@ -146,7 +146,7 @@ def test_resolution_is_sent_to_previously_notified_routes(incident, ian, agencie
     lifecycle.resolve(incident, by=ian)
     assert "This incident has been resolved" in list_notice_texts(agencies)[-1]
     assert incident.updates.filter(phase="resolved").count() == 1
-    dispatcher.sweep()
+    consume_events()
     assert len(list_notice_texts(agencies)) == 2
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.communications import dispatcher
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle
 from apps.notifications.outbox import enqueue
 from apps.paging.pagerduty_incidents import get_reference, link_external_incident
 from apps.status_pages.updates.lifecycle import post_update
+from apps.timeline.consumers import consume_events
 from tests.communications.support.paging_routes import PAGERDUTY_INCIDENT_ID, deliver, get_pagerduty_incident, pager
 
 __all__ = ["pager"]
@@ -55,7 +55,7 @@ def test_notes_go_to_incident_opened_by_portal_alert(incident, ian, pager, provi
     deliver()
     provider_simulators.advance(60)  # PagerDuty accepts the event immediately but opens its incident later
     post_update(incident, by=ian, audience="internal", text="Some pages fail to load")
-    dispatcher.sweep()
+    consume_events()
     deliver()
     reference = get_reference(incident, pager)
     assert provider_simulators.journal("pagerduty")[-1]["path"] == f"/incidents/{reference}/notes"

@@ -13,14 +13,13 @@ from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval
 from apps.approvals.requests.reminders import remind
-from apps.communications import dispatcher
 from apps.communications.approvals.reachability import find_unreachable_approvers
 from apps.core.exceptions import InvalidInputError
-from apps.notifications import delivery
 from apps.notifications.models import Device, Notification
 from apps.notifications.people import devices, preferences
-from apps.timeline.models import Event
+from apps.timeline.consumers import consume_events
 from tests.communications.fake_services import Browser, mail_server, push_service
+from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 
@@ -57,7 +56,7 @@ def create_approval_request(incident: Any, by: Any) -> Any:
         incident=incident,
         environment=incident.environment,
     )
-    dispatcher.sweep()
+    consume_events()
     return approval_request
 
 
@@ -65,7 +64,7 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     chatless_incident: Any, ian: Any, mia: Any, smtp_server: Any, browser_for: Any
 ) -> None:
     approval_request = create_approval_request(chatless_incident, ian)
-    assert delivery.deliver_due() == 1
+    assert deliver_messages() == 1
     (mail,) = smtp_server.mails
     assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approval needed")
     link = urlsplit(mail.get_body(("plain",)).get_content().split()[-1]).path
@@ -84,8 +83,8 @@ def test_reminder_sends_another_email(
     approval_request = create_approval_request(chatless_incident, ian)
     response = browser_for(ian).post(f"/approvals/{approval_request.pk}/reminders/", follow=True)
     assert f"{mia.name} via email" in response.content.decode()
-    dispatcher.sweep()
-    assert delivery.deliver_due() == 2
+    consume_events()
+    assert deliver_messages() == 2
     assert [mail["Subject"].split()[0] for mail in smtp_server.mails] == ["Approval", "Reminder:"]
 
 
@@ -96,7 +95,7 @@ def test_rejected_email_reports_error_and_phone_number(
     mia.email, mia.phone = "gone@example.com", "+61 3 5550 1234"
     mia.save()
     approval_request = create_approval_request(chatless_incident, ian)
-    assert delivery.deliver_due() == 0
+    assert deliver_messages() == 0
     warning = find_unreachable_approvers(approval_request)
     assert warning.fact == "No approvers were notified."
     assert "550 5.1.1 no such mailbox" in warning.text
@@ -109,10 +108,10 @@ def test_email_is_retried_after_a_sending_limit(
 ) -> None:
     smtp_server.answers = {command: "550 5.4.5 Daily user sending limit exceeded"}
     create_approval_request(chatless_incident, ian)
-    assert delivery.deliver_due() == 0
+    assert deliver_messages() == 0
     smtp_server.answers = {}
     Notification.objects.update(next_attempt_at="2020-01-01T00:00Z")
-    assert delivery.deliver_due() == 1
+    assert deliver_messages() == 1
     assert [mail["To"] for mail in smtp_server.mails] == [mia.email]
 
 
@@ -126,8 +125,8 @@ def test_smtp_outage_costs_one_attempt_per_batch(
         False,
     )
     remind(create_approval_request(chatless_incident, ian), by=ian)
-    dispatcher.sweep()
-    assert delivery.deliver_due() == 0
+    consume_events()
+    assert deliver_messages() == 0
     # Of the two emails (request and reminder), only the first was attempted.
     assert sorted(Notification.objects.values_list("attempts", "state")) == [(0, "waiting"), (1, "waiting")]
 
@@ -137,7 +136,7 @@ def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: 
     with push_service(browser) as endpoint:
         devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         approval_request = create_approval_request(chatless_incident, ian)
-        delivery.deliver_due()
+        deliver_messages()
     (payload,) = browser.got
     assert payload["title"].endswith(": Roll back portal")
     assert (payload["tag"], payload["silent"]) == (str(approval_request.pk), False)
@@ -155,7 +154,7 @@ def test_pushes_to_one_service_share_a_vapid_token(chatless_incident: Any, ian: 
     with push_service(browser) as endpoint:
         devices.register(mia, name="Safari on iPhone", **browser.build_subscription(endpoint))
         remind(create_approval_request(chatless_incident, ian), by=ian)
-        delivery.deliver_due()
+        deliver_messages()
     assert len(browser.got) == 2
 
 
@@ -165,7 +164,7 @@ def test_push_410_disables_device(chatless_incident: Any, ian: Any, mia: Any) ->
     with push_service(browser) as endpoint:
         devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         create_approval_request(chatless_incident, ian)
-        delivery.deliver_due()
+        deliver_messages()
     assert Device.objects.get().ended_at is not None
     assert Notification.objects.get(delivery_channel="phone").last_error.startswith(
         "The push subscription for Chrome on Android is no longer valid"
@@ -203,7 +202,7 @@ def test_only_severe_incident_overrides_quiet_hours(
     with push_service(browser) as endpoint:
         devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         create_approval_request(incident, ian)
-        delivery.deliver_due()
+        deliver_messages()
     assert [payload["silent"] for payload in browser.got] == [silent]
     assert not Notification.objects.filter(delivery_channel="mail").exists(), "Mia has disabled email"
 
@@ -230,8 +229,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
     )
     EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()
-    for event in Event.objects.filter(kind="question.rung_reached"):
-        dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
+    consume_events()
     # Both escalation levels were reached: Mia is notified for each, but PagerDuty only once.
     assert Notification.objects.filter(connection=pager).count() == 1
     assert Notification.objects.filter(person=mia, urgent=True, reason__startswith="event:").count() == 2
@@ -258,7 +256,7 @@ def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp
         assert "Test notification queued for email and" in _get_text(
             browser_for(mia).post("/profile/notifications/test/", follow=True)
         )
-        delivery.deliver_due()
+        deliver_messages()
     assert browser.got[0]["title"] == smtp_server.mails[0]["Subject"] == "Test notification"
     html = _get_text(browser_for(mia).get("/profile/notifications/"))
     assert "Accepted by the mail server" in html

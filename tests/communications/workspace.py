@@ -15,9 +15,9 @@ from slack_sdk.signature import SignatureVerifier
 
 from apps.chat import live_messages
 from apps.chat.models import LiveMessage
-from apps.notifications import delivery
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
+from tests.communications.support.worker import deliver_messages
 
 TEAM = "motion-mavericks"
 MIA = "Mia Castellano"
@@ -134,7 +134,7 @@ def extract_path(text: str) -> str:
 
 def deliver() -> None:
     """Deliver pending messages and update outdated ones until no work remains."""
-    while delivery.deliver_due() + live_messages.refresh_due():
+    while deliver_messages() + live_messages.refresh_due():
         pass
 
 

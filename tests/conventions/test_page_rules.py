@@ -29,7 +29,7 @@ PUBLIC_VIEWS = {
     "status_pages:subscribe_by_link",  # secret link
     "status_pages:subscription",  # emailed token
     "status_pages:confirm_subscription",
-    "communications:create_receipt",  # token in the push notification
+    "notifications:create_receipt",  # token in the push notification
     "paging:page_link",  # token in the page
     "paging:page_keypress",
     "assistants:mcp",  # needs a personal token
@@ -137,7 +137,7 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     csrf_client.cookies = browser.cookies
     responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
-    token_authenticated = {"status_pages:subscription", "communications:create_receipt"}  # authenticated by a token
+    token_authenticated = {"status_pages:subscription", "notifications:create_receipt"}  # authenticated by a token
     token_authenticated |= {"accounts:scim", "accounts:scim_root"}
     token_authenticated |= {"paging:page_link", "paging:page_keypress"}
     token_authenticated.add("assistants:mcp")

@@ -27,10 +27,11 @@ NOT_HOOKS = {
     "register_method": "declares a route of the Slack simulator",
     "register_releases": "stores the demo's deployments",
 }
-SIGNAL_CONNECT_CALLS = {"event_recorded.connect", "hook_received.connect"}
+SIGNAL_CONNECT_CALLS = {"hook_received.connect"}
 # The module that must import the users of each decorator, because only that is discovered.
 DISCOVERED_MODULES = {
     "periodic_task": "tasks",
+    **dict.fromkeys(("event_batch_handler", "event_handler"), "registrations"),
     **dict.fromkeys(("credential_validator", "event_feed", "live_topic", "picker_factory", "search_source"), "pages"),
 }
 

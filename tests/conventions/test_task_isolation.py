@@ -23,7 +23,6 @@ DELEGATES = {
 # Their loops only select or group values that are already in memory.
 ALLOWED_LOOPS = {
     "announce_groups",
-    "_announce_missed_requests",
     "poll_due",
     "run_due_counts",
     "verify_all",

@@ -43,7 +43,7 @@ NOT_IN_CI = {
     "benchmarks/test_engine_cost.py::test_concurrent_rollbacks",
     "benchmarks/test_lists.py",
     "communications/pages/test_screens.py",
-    "communications/paging/test_random_histories.py",
+    "paging/test_random_histories.py",
     "demo/test_history.py",
     "detection/test_large_alert_groups.py::test_lifecycle_of_a_group_of_5000_alerts",
     "faults/runner/test_campaign.py",

@@ -7,7 +7,6 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.communications import dispatcher
 from apps.communications.runs import group_notifications, run_notifications
 from apps.demo import seed
 from apps.demo.history import data
@@ -30,6 +29,7 @@ from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.runner.state import load_identity
 
@@ -49,7 +49,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     monkeypatch.setattr(seed, "TEAMS", (seed.MAIN_TEAM,))
     seed.seed()
     seed.seed()
-    dispatcher.sweep()
+    consume_events()
     run_notifications.announce_runs()
     group_notifications.announce_groups()
     reminders.send_reminders()

@@ -9,14 +9,13 @@ from django.utils import timezone
 from apps.deployments import archiving
 from apps.detection.models import AlertRule
 from apps.incidents import terms
-from apps.providers.models import Connection
-from apps.status_pages import removed_references
 from apps.status_pages.models import Component, Maintenance, Route, StatusPage
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.stage import environment
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
+from tests.timeline.consuming import consuming_events
 
 __all__ = ["environment"]
 
@@ -39,21 +38,13 @@ def test_alert_rule_warns_of_a_removed_connection(environment, admin, chat):
     assert "Its connection was removed" in browser_for(admin).get("/alert-rules/").text
 
 
-def test_removal_turns_off_subscriber_emails(admin, chat, django_capture_on_commit_callbacks):
+def test_removal_turns_off_subscriber_emails(admin, chat):
     StatusPage.objects.create(organisation=admin.organisation, mail=chat)
     api = api_client_for(admin)
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204
     assert api.get("/api/v1/status-page").json()["email_connection"] is None
     assert Event.objects.filter(kind="status_page.emails_disabled").count() == 1
-
-
-def test_connection_removed_by_an_earlier_version_is_unset(admin, chat):
-    StatusPage.objects.create(organisation=admin.organisation, mail=chat)
-    assert removed_references.unset_removed_connections() == 0
-    Connection.objects.filter(pk=chat.pk).update(removed_at=timezone.now())
-    assert removed_references.unset_removed_connections() == 1
-    assert StatusPage.objects.get().mail is None
 
 
 def test_removed_connection_cannot_be_used_again(environment, admin, chat):

@@ -19,7 +19,6 @@ from apps.health.status import get_health
 from apps.incidents import lifecycle as incidents
 from apps.incidents import merging
 from apps.incidents.models import Incident
-from apps.notifications.delivery import deliver_due
 from apps.notifications.models import Notification
 from apps.paging import alert_paging
 from apps.rollbacks import lifecycle as rollbacks
@@ -27,6 +26,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
@@ -67,7 +67,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     )
     incident = Incident.objects.get(detected=True)
     alert_paging.page_on_call()
-    deliver_due()
+    deliver_messages()
     pages = Notification.objects.filter(incident=incident, reason__startswith="alarm:")
     assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
     # page_on_call() returns the number of notifications queued; a repeat queues none.

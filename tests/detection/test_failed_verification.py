@@ -9,7 +9,6 @@ from django.utils import timezone
 
 from apps.accounts.on_call import rotations
 from apps.accounts.permission_codes import PROPOSE
-from apps.communications.releases import failed_verifications as notifications
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Environment
@@ -108,13 +107,6 @@ def test_author_on_call_for_another_environment_is_not_notified(environment):
     add_person(environment, name="Engineer")
     fail(DeploymentFactory(environment=environment, author=author.email))
     assert list_notified() == ["Engineer"]
-
-
-def test_muted_failure_notifies_no_one(environment):
-    add_person(environment)
-    with notifications.dispatcher.muted():
-        fail(DeploymentFactory(environment=environment))
-    assert not Notification.objects.exists()
 
 
 def test_click_declares_the_incident_and_proposes_once_even_during_a_freeze(calm_scenario):

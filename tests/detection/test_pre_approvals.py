@@ -24,8 +24,8 @@ from apps.incidents import lifecycle
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.status_pages.models import Update
-from apps.status_pages.updates.auto_rollback_updates import announce_automatic_rollbacks
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.pre_approvals import declare_incident
@@ -112,11 +112,9 @@ def test_stakeholders_are_notified_of_automatic_rollback(
     calm_scenario: Any, watch: Watch, active_pre_approval: Any
 ) -> None:
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
-    # The function returns how many rollbacks it announced: none before the start, then this one, once.
-    assert announce_automatic_rollbacks() == 0
     pre_approvals.start_rollback(proposal)
     lifecycle.start_recovery(proposal.rollback.incident)
-    assert [announce_automatic_rollbacks(), announce_automatic_rollbacks()] == [1, 0]
+    consume_events()
     assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
 
 

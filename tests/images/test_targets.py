@@ -29,6 +29,7 @@ from tests.images.shop import READINESS_PATH
 from tests.images.support.targets import release, shop
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import respond_with
+from tests.timeline.consuming import consuming_events
 
 __all__ = ["release", "shop"]
 
@@ -251,13 +252,13 @@ def test_nothing_is_called_available_without_access(shop, release, basic_registr
         assert not re.search(r"\bAvailable\b|> available<", shop.get_page(path)), path
 
 
-def test_new_connection_is_used_at_once(shop, release, basic_registry, django_capture_on_commit_callbacks):
+def test_new_connection_is_used_at_once(shop, release, basic_registry):
     release("1.0.0", basic_registry.host)
     release("1.1.0", basic_registry.host)
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         rejected = connect_registry(shop, basic_registry.url, "another-password")
     assert [result.cause for result in list_image_results(shop)] == [f"credentials:{rejected.pk}"]
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         connect_registry(shop, basic_registry.url)
     check_due_images()
     assert shop.get_deployment("1.0.0")["usable"] is True

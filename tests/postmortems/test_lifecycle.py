@@ -17,7 +17,6 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import corrections, notes, terms
 from apps.incidents.commitments import list_open_follow_ups
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.postmortems import draft, evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown
@@ -26,6 +25,7 @@ from apps.postmortems.meeting import list_participants, render_calendar
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.public_version import render_public_document
 from apps.timeline.audit_log import SYSTEM
+from tests.communications.support.worker import deliver_messages
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 
@@ -170,7 +170,7 @@ def test_task_creates_follow_up_and_tracker_issue(postmortem, incident, ian, tom
     assert [(follow_up.title, follow_up.owner) for follow_up in list_open_follow_ups(incident)] == [
         ("Check the key", "Tom Lead")
     ]
-    assert delivery.deliver_due() == 1
+    assert deliver_messages() == 1
     issue = Notification.objects.get()
     assert issue.external_url.startswith("https://linear.app/")
     assert [task.issue for task in follow_ups.list_tasks(incident)] == [issue]

@@ -17,10 +17,10 @@ from apps.checklists.models import Item
 from apps.core.clock import database_now
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.commitments import list_follow_ups
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.postmortems import follow_ups, lifecycle, tracked_tasks
 from apps.timeline.models import Event
+from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 
 WEBHOOK_SECRET = "a-secret-of-the-webhook"
@@ -44,7 +44,7 @@ def task(slug, environment, incident, provider_simulators, ian) -> Item:
     postmortem = lifecycle.start(incident, by=ian)
     due_on = database_now().date()
     item = follow_ups.add_task(postmortem, by=ian, text="Check the key", due_on=due_on, tracked=True)
-    assert delivery.deliver_due() == 1
+    assert deliver_messages() == 1
     return item
 
 

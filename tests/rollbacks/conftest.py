@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
@@ -12,7 +12,6 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.communications import dispatcher
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -22,6 +21,7 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import HANDLERS
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -147,8 +147,8 @@ class Scenario:
 def _disable_notifications(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Disable notifications except in modules that test them; they took a seventh of the test time."""
     if request.module.__name__.rpartition(".")[2] not in NOTIFICATION_TEST_MODULES:
-        monkeypatch.setattr(dispatcher, "EVENT_HANDLERS", {})
-        monkeypatch.setattr(dispatcher, "REFRESH_EVENT_KINDS", frozenset())
+        for name in ("announce approval requests", "refresh chat cards", "start incident threads"):
+            monkeypatch.setitem(HANDLERS, name, replace(HANDLERS[name], is_eager=False))
 
 
 @pytest.fixture

@@ -10,13 +10,13 @@ import pytest
 from django.utils import timezone
 
 from apps.approvals.requests.reminders import remind
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
+from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario
 
@@ -81,7 +81,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert "Sending a reminder to Founder: " in page
     # The limit applies to the whole request, not to each slot.
     assert browser.post(reminders_url, {"slot_position": "2"}).status_code == 429
-    delivery.deliver_due()
+    deliver_messages()
     assert Event.objects.filter(kind="question.asked_again").count() == 1
 
 

@@ -12,10 +12,10 @@ from apps.chat.models import ChatGroup
 from apps.communications.runs import run_notifications, stopped_runs
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.rollbacks.interventions import requests
 from tests.accounts.conftest import sign_in
+from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
@@ -58,7 +58,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
         "the paging provider repeats its own alerts"
     )
     assert Notification.objects.get(connection__provider="pagerduty").pager_state == "triggered"
-    delivery.deliver_due()
+    deliver_messages()
     assert scenario.rae.email in {email for message in mail.outbox for email in message.to}
     # Completing the manual step stops the reminders.
     requests.request_adoption(rollback, 2, by=scenario.rae, reason="Compared", evidence="The newest 20 rows")

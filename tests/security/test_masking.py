@@ -24,7 +24,7 @@ SECRET_URL_ARGS = {
     "status_pages:subscribe_by_link": [SECRET],
     "status_pages:subscription": [SECRET],
     "status_pages:confirm_subscription": [SECRET],
-    "communications:create_receipt": [SECRET],
+    "notifications:create_receipt": [SECRET],
     "chat:link_chat": [SECRET],
     "paging:page_link": [SECRET],
     "paging:page_keypress": [SECRET],

@@ -2,6 +2,7 @@
 
 import threading
 import time
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -15,13 +16,14 @@ from apps.incidents import lifecycle as incidents
 from apps.notifications.models import Notification
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.webhooks import lifecycle, outbox, sending, worker
+from apps.timeline.consumers import HANDLERS, consume_events
+from apps.webhooks import lifecycle, sending, worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from rollback_portal import retention
 from rollback_portal.sdk import http_client
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes
-from tests.webhooks.support.receiver import declare, retry_now
+from tests.webhooks.support.receiver import declare, deliver_webhooks, retry_now
 
 
 def test_only_later_subscribed_events_of_the_organisation_are_sent(subscribe, ada, environment):
@@ -30,9 +32,7 @@ def test_only_later_subscribed_events_of_the_organisation_are_sent(subscribe, ad
     incidents.resolve(earlier, by=SYSTEM)
     declare(EnvironmentFactory(), "Another organisation")
     declare(environment, "Späť 💥")
-    due_query = DueQuery(
-        [task.due_conditions for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
-    )
+    due_query = DueQuery([task.due_conditions for task in list_periodic_tasks() if task.function is deliver_webhooks])
 
     assert any(due_query.execute())
     assert receiver.receive_titles() == ["Späť 💥"]
@@ -45,23 +45,21 @@ def test_event_that_commits_after_a_newer_one_is_sent(transactional_db, subscrib
     with transaction.atomic():
         record_event(incident_events.REOPENED, incident, by=SYSTEM)
         start_thread(lambda: declare(environment), name="declare").result(20)
-        assert start_thread(worker.deliver_webhooks, name="deliver").result(20) == 1
+        assert start_thread(deliver_webhooks, name="deliver").result(20) == 1
 
     assert receiver.receive_types() == ["incident.declared", "incident.reopened"]
 
 
 def test_backlog_is_queued_in_batches(receiver, environment, monkeypatch):
-    monkeypatch.setattr(outbox, "MAX_BATCH_EVENTS", 2)
+    monkeypatch.setitem(HANDLERS, "queue webhooks", replace(HANDLERS["queue webhooks"], batch_size=2))
     for title in "ABCDE":
         declare(environment, title)
-    while outbox.get_lagging_endpoints().exists():
-        worker.deliver_webhooks()
     assert receiver.receive_titles() == list("ABCDE")
 
 
 def test_crashed_worker_is_replaced_and_its_late_result_is_ignored(receiver, environment):
     declare(environment)
-    outbox.queue_new_events(receiver.id)
+    consume_events()
     claim = worker.claim_next(receiver.id)
     assert receiver.receive() == []
 
@@ -75,7 +73,7 @@ def test_crashed_worker_is_replaced_and_its_late_result_is_ignored(receiver, env
 def test_retry_and_resend_keep_the_id_and_body(receiver, environment, admin_api):
     receiver.server.respond = respond_in_sequence(respond_with(500), reset_connection, respond_with(200))
     incident = declare(environment)
-    assert worker.deliver_webhooks() == 1
+    assert deliver_webhooks() == 1
     assert receiver.endpoint.state == "failing"
     incidents.resolve(incident, by=SYSTEM)
     retry_now()
@@ -95,14 +93,14 @@ def test_rate_limit_throttles_the_whole_endpoint(receiver, environment, retry_af
     declare(environment)
     declare(environment)
     started_at = timezone.now()
-    assert worker.deliver_webhooks() == 1
+    assert deliver_webhooks() == 1
     assert started_at <= receiver.endpoint.throttled_until - timedelta(seconds=seconds) <= timezone.now()
 
 
 def test_gone_endpoint_is_disabled_and_keeps_its_pending_deliveries(receiver, environment, ada, admin_api):
     receiver.server.respond = respond_in_sequence(respond_with(410), respond_with(200))
     declare(environment, "Pending")
-    worker.deliver_webhooks()
+    deliver_webhooks()
     declare(environment, "While disabled")
     assert retry_now() == 0
     assert admin_api.get(receiver.api_path).json()["disabled_reason"] == "gone"
@@ -124,7 +122,7 @@ def test_event_just_before_disabling_is_sent_after_enabling(receiver, environmen
 def test_endpoint_that_throttles_for_three_days_is_disabled(receiver, environment):
     receiver.server.respond = respond_with(503, headers={"Retry-After": "3600"})
     declare(environment)
-    worker.deliver_webhooks()
+    deliver_webhooks()
     three_days_ago = timezone.now() - timedelta(days=3)
     WebhookEndpoint.objects.update(failing_since=three_days_ago)
     WebhookDelivery.objects.update(created_at=three_days_ago)
@@ -134,7 +132,7 @@ def test_endpoint_that_throttles_for_three_days_is_disabled(receiver, environmen
 
 
 def test_idle_portal_gets_no_extra_statement_or_call():
-    (task,) = [task for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
+    (task,) = [task for task in list_periodic_tasks() if task.function is deliver_webhooks]
     # Tasks with the same interval share one statement for their due conditions.
     intervals = {
         other.interval_seconds for other in list_periodic_tasks() if other.due_conditions and other is not task
@@ -166,7 +164,7 @@ def test_redirect_is_not_followed(receiver, ada, serve):
 def test_huge_response_is_not_read(receiver, environment):
     receiver.server.respond = respond_with_bytes(b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\nxx")
     declare(environment)
-    worker.deliver_webhooks()
+    deliver_webhooks()
     assert WebhookDelivery.objects.get().state == "delivered"
 
 
@@ -180,7 +178,7 @@ def test_trickling_response_times_out(receiver, environment, monkeypatch):
     receiver.server.respond = trickle
     declare(environment)
     started_at = time.monotonic()
-    assert worker.deliver_webhooks() == 1
+    assert deliver_webhooks() == 1
     assert time.monotonic() - started_at < http_client.READ_TIMEOUT_SECONDS
     assert WebhookDelivery.objects.get().state == "pending"
 
@@ -212,7 +210,7 @@ def test_slow_endpoints_delay_neither_other_endpoints_nor_providers(subscribe, a
     fast.server.respond = respond_in_sequence(respond_with(200), call_provider_and_release)
     incidents.resolve(declare(environment), by=SYSTEM)
 
-    assert worker.deliver_webhooks() == slow_count + 2
+    assert deliver_webhooks() == slow_count + 2
     assert {delivery.state for delivery in WebhookDelivery.objects.all()} == {"delivered"}
 
 

@@ -13,7 +13,7 @@ from tests.accounts.conftest import sign_in
 from tests.conventions.sources import DOCS
 from tests.free_ports import find_free_port
 from tests.providers.raw import respond_with
-from tests.webhooks.support.receiver import ENDPOINTS, declare
+from tests.webhooks.support.receiver import ENDPOINTS, declare, deliver_webhooks
 
 
 def test_endpoint_is_managed_from_its_page(ada, serve):

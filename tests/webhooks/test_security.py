@@ -25,7 +25,7 @@ from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.providers.raw import respond_with, respond_with_bytes
 from tests.rollbacks.conftest import ONLY_HOSTING
-from tests.webhooks.support.receiver import ENDPOINTS, URL_TOKEN, declare
+from tests.webhooks.support.receiver import ENDPOINTS, URL_TOKEN, declare, deliver_webhooks
 
 
 def test_secret_and_url_token_are_not_stored_or_shown(ada, admin_api, environment, serve, unreachable_url, caplog):

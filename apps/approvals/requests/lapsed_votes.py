@@ -24,6 +24,8 @@ from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 LAPSED_VOTES_SQL = """
 SELECT v.id, v.question_id FROM approvals_question q
@@ -33,16 +35,6 @@ SELECT v.id, v.question_id FROM approvals_question q
    AND (%(organisation)s::uuid IS NULL OR q.organisation_id = %(organisation)s)
    AND (%(question)s::uuid IS NULL OR q.id = %(question)s)
 """
-TRIGGER_EVENT_KINDS = frozenset(
-    kind.name
-    for kind in (
-        account_events.PERSON_DEACTIVATED,
-        account_events.ROLE_REVOKED,
-        account_events.ROLE_CHANGED,
-        account_events.ROLE_GRANT_CHANGED,
-        account_events.ROLE_SUBSTITUTES_CHANGED,
-    )
-)
 
 
 class LapsedVote(NamedTuple):
@@ -52,16 +44,23 @@ class LapsedVote(NamedTuple):
     request_id: UUID
 
 
-def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
-    """Withdraw lapsed votes immediately after a deactivation or role change."""
-    if kind in TRIGGER_EVENT_KINDS:
-        withdraw_all(organisation_id)
+@event_handler(
+    "withdraw lapsed votes",
+    account_events.PERSON_DEACTIVATED,
+    account_events.ROLE_REVOKED,
+    account_events.ROLE_CHANGED,
+    account_events.ROLE_GRANT_CHANGED,
+    account_events.ROLE_SUBSTITUTES_CHANGED,
+    eager=True,
+)
+def withdraw_after_access_change(event: Event) -> None:
+    for request_id in sorted({vote.request_id for vote in _find_lapsed(organisation_id=event.organisation_id)}):
+        _lock_and_withdraw(request_id)
 
 
-def withdraw_all(organisation_id: UUID | None = None) -> int:
-    """Withdraw all lapsed votes, optionally in one organisation only, and return the count."""
-    request_ids = {vote.request_id for vote in _find_lapsed(organisation_id=organisation_id)}
-    return sum(process_each(request_ids, _lock_and_withdraw))
+def withdraw_all() -> int:
+    """Withdraw the votes that lapsed without an audit event, as when an account is disabled. Return the count."""
+    return sum(process_each({vote.request_id for vote in _find_lapsed()}, _lock_and_withdraw))
 
 
 @transaction.atomic

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Any
-from uuid import UUID
 
 from django.db import transaction
 
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import record_change
+from apps.accounts.events import ORGANISATION_CREATED
 from apps.accounts.models import Organisation, Role
 from apps.approvals import events
 from apps.approvals.models import Rule
@@ -18,6 +18,8 @@ from apps.approvals.rules.procedures import list_procedures
 from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.vocabulary import PRIVACY, RESTORE
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 RESTORE_RULE: Mapping[str, object] = {  # even at P0 or if the playbook names others
     "name": "Restores",
@@ -59,10 +61,9 @@ def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str
         return created_rules
 
 
-def on_event_recorded(sender: object, *, kind: str, organisation_id: UUID, **kwargs: object) -> None:
-    """Create a new organisation's default rules without waiting for `bin/portal prepare` to do so at startup."""
-    if kind == "organisation.created":
-        create_missing_rules(Organisation.objects.get(pk=organisation_id))
+@event_handler("create default approval rules", ORGANISATION_CREATED, eager=True)
+def create_default_rules(event: Event) -> None:
+    create_missing_rules(event.organisation)
 
 
 def _create_default_rule(

@@ -10,7 +10,7 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.chat import accounts, role_mentions
+from apps.chat import accounts, role_mentions, threads
 from apps.communications.api.schemas import (
     ChatAccountResponse,
     ChatGroupsResponse,
@@ -19,7 +19,6 @@ from apps.communications.api.schemas import (
 )
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Severity
-from apps.notifications import outbox
 from apps.notifications.models import ChatAccount
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
@@ -75,14 +74,14 @@ class MentionPolicySettings(rest_api.Body):
 def get_mention_policy(request: Request) -> MentionPolicyResponse:
     """Channel mentions are off for all severities by default."""
     may(request.actor, ADMINISTER).raise_if_denied()
-    return MentionPolicyResponse.from_model(outbox.get_mention_policy(request.organisation.pk))
+    return MentionPolicyResponse.from_model(threads.get_mention_policy(request.organisation.pk))
 
 
 @router.put("/mention-policy", response=MentionPolicyResponse, summary="Update @channel mention settings")
 def set_mention_policy(request: Request, body: MentionPolicySettings) -> MentionPolicyResponse:
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    policy = outbox.set_mention_policy(
+    policy = threads.set_mention_policy(
         request.organisation,
         by=request.actor,
         channel_severities=body.channel_severities,

@@ -8,7 +8,6 @@ from uuid import UUID
 from pydantic import Field
 
 from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
-from apps.chat.accounts import get_transport_label
 from apps.chat.models import MentionPolicy
 from apps.incidents.models import Incident
 from apps.notifications.models import ChatAccount, Notification
@@ -77,7 +76,7 @@ class NotificationResponse(ResponseSchema):
     def from_model(cls, notification: Notification) -> Self:
         return cls(
             id=notification.pk,
-            connection=get_transport_label(notification),
+            connection=notification.transport_label,
             person=notification.person.email if notification.person else None,
             notification_rule=notification.route.name if notification.route else None,
             update=notification.update_id,

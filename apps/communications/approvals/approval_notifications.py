@@ -9,6 +9,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Q
 
+from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.accounts.scopes import get_scope
@@ -22,21 +23,43 @@ from apps.approvals.voters.voters import list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.chat.models import LiveMessageKind
+from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals import approval_messages
 from apps.communications.approvals.reachability import get_pending_approvers, list_notifications
 from apps.communications.channels import format_channel_name
 from apps.communications.direct_messages import post_and_mention
-from apps.notifications.outbox import RelatedObjects, enqueue
-from apps.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.deployments.events import ENVIRONMENT_CHANGED
+from apps.incidents.terms import is_urgent
+from apps.notifications.events import DEVICE_ADDED
+from apps.notifications.outbox import RelatedObjects
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import (
     CHAT_ROLE,
     list_connections,
     list_run_connections,
 )
 from apps.providers.models import Connection
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 MAX_NAMES_LISTED = 5  # above this, show a count
+
+
+@event_handler("announce approval requests", events.APPROVAL_REQUESTED, eager=True)
+def announce_request(event: Event) -> None:
+    notify_approvers(_get_request(event))
+
+
+@event_handler("announce unsent approval requests", DEVICE_ADDED, ENVIRONMENT_CHANGED, ROLE_ASSIGNED)
+def announce_unsent_requests(event: Event) -> None:
+    """Announce the open requests of which no one could be notified, now that there may be a channel or an approver."""
+    open_requests = ApprovalRequest.objects.filter(organisation=event.organisation_id, state=ApprovalState.OPEN)
+    for approval_request in open_requests.filter(notifications=None).order_by("requested_at"):
+        notify_approvers(approval_request)
+
+
+def _get_request(event: Event) -> ApprovalRequest:
+    return ApprovalRequest.objects.select_related("incident", "organisation").get(pk=event.subject_id)
 
 
 @transaction.atomic
@@ -71,7 +94,9 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         if incident and rollback_group_status:  # this chat may not be allowed to see all of them
             visibility = get_channel_visibility(chat, incident)
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
-        queued_count += enqueue(chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, scopes=scopes, **related)
+        queued_count += enqueue_in_thread(
+            chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, scopes=scopes, **related
+        )
     urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
     return queued_count + notify_people(
         channels,
@@ -114,12 +139,10 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
     return recipient_ids
 
 
-@transaction.atomic
-def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_replay: bool = False) -> int:
-    """Remind pending approvers in chat and individually, and return the number of notifications queued.
-
-    `is_replay` means that crash recovery is repeating the event, so a reminder that was sent is left as it is.
-    """
+@event_handler("send approval reminders", events.REMINDER_SENT, eager=True)
+def remind_approvers(event: Event) -> int:
+    """Remind pending approvers in chat and individually, and return the number of notifications queued."""
+    approval_request = _get_request(event)
     if approval_request.state != ApprovalState.OPEN:
         return 0
     requests = list_decided_together(approval_request)
@@ -128,9 +151,6 @@ def remind_approvers(approval_request: ApprovalRequest, event: Event, *, is_repl
     # (`reason`), so a later event reaches only the approvers that the earlier ones did not.
     first_event_id = approval_messages.get_reminder_round(requests, event)
     reason = f"asked-again:{first_event_id}"
-    may_add_recipients = approval_request.joint_id and not is_replay
-    if not may_add_recipients and _was_sent(approval_request, reason):
-        return 0
 
     deadline = approval_messages.format_deadline(requests)
     approvers, missing_roles = _select_reminded(approval_request, requests, event)

@@ -5,18 +5,18 @@ Emails are neither changed nor resent.
 
 from __future__ import annotations
 
-from django.db import transaction
-
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import database_now
+from apps.incidents.events import MERGED, SEVERITY_CHANGED, TITLE_CORRECTED
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, enqueue
-from apps.status_pages.events import UpdateDetails
+from apps.status_pages.events import UPDATE_CORRECTED, UpdateDetails
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 
-@transaction.atomic
+@event_handler("correct sent updates", UPDATE_CORRECTED, eager=True)
 def apply_update_correction(event: Event) -> int:
     """Apply a status update's correction to its chat messages and unsent notifications. Return how many changed."""
     original_event = event.revises
@@ -28,7 +28,8 @@ def apply_update_correction(event: Event) -> int:
 
     changed_count = 0
     for notification in queryset.select_for_update(of=("self",)).select_related("connection"):
-        if not old_text or old_text not in notification.text:
+        is_corrected = old_text in new_text and new_text in notification.text  # as when it was queued afterwards
+        if not old_text or old_text not in notification.text or is_corrected:
             continue
         is_unsent = notification.state == "waiting"
         # Once sent, only a chat message can still be edited.
@@ -49,8 +50,9 @@ def apply_update_correction(event: Event) -> int:
     return changed_count
 
 
+@event_handler("tell pagers of changes", SEVERITY_CHANGED, TITLE_CORRECTED, MERGED, eager=True)
 def notify_pagers_of_change(event: Event) -> int:
-    """Tell the paging services that received an incident's alerts that its title or severity changed.
+    """Tell the paging services that received an incident's alerts that it was renamed, reassessed or merged.
 
     Return the number of notifications queued.
     """

@@ -15,7 +15,6 @@ from django.db.models import Exists, Max, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.communications.incidents.scope_announcements import announce_scope_changes
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
@@ -25,7 +24,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.models import Notification
 from apps.status_pages import status_labels
-from apps.status_pages.models import NotifiedRecipient, NotifiedStatus, Route, Subscription, Update
+from apps.status_pages.models import NotifiedRecipient, NotifiedStatus, Route, Subscription
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.subscribers import mailing
 from apps.status_pages.subscribers.notices import Notice, send_notice
@@ -39,12 +38,14 @@ from apps.status_pages.subscribers.past_recipients import (
 from apps.status_pages.updates import resolution
 from apps.status_pages.updates.approval import get_required_approval
 from apps.status_pages.updates.posting import lock_incident
+from apps.timeline.consumers import is_pending
 from apps.timeline.models import Event, Visibility
 
 MAX_CHANGE_AGE = timedelta(days=1)
 CHANGE_KINDS = events.SCOPE_EVENT_KINDS | {
     kind.name for kind in (events.CLIENTS_MARKED, events.DUPLICATE_ADDED, events.FACTS_CORRECTED, events.REOPENED)
 }
+PRECEDING_HANDLERS = ("route status updates", "email status updates", "announce incident scope changes")
 
 WITHDRAWN = Notice(NotifiedStatus.WITHDRAWN, status_labels.WITHDRAWN, status_labels.INCIDENT_WITHDRAWN_BODY)
 REINSTATED = Notice(NotifiedStatus.AFFECTED, status_labels.REINSTATED, status_labels.INCIDENT_REINSTATED_BODY)
@@ -108,18 +109,13 @@ def _reconcile(incident: Incident) -> int:
     with transaction.atomic():
         lock_rules_shared(incident.organisation_id)
         incident = lock_incident(incident.pk, incident.organisation_id)
-        # A status update that is about to be sent may make the correction unnecessary.
-        if incident.merged_into_id or _has_unsent_updates(incident):
+        # A status update or an announcement that is about to be queued may make the correction unnecessary.
+        if incident.merged_into_id or any(is_pending(name, incident.events.all()) for name in PRECEDING_HANDLERS):
             return 0
-        queued_count = announce_scope_changes(incident)  # first, because the chats that it informs need no correction
+        queued_count = 0
         for notice, recipients in _select_notices(incident).items():
             queued_count += send_notice(incident, notice, _filter_notifiable_now(incident, recipients))
     return queued_count
-
-
-def _has_unsent_updates(incident: Incident) -> bool:
-    updates = Update.objects.filter(build_incident_filter(incident.pk), created_at__gt=Now() - resolution.SWEEP_WINDOW)
-    return updates.filter(Q(routed_at=None) | Q(mailed_at=None)).exists()
 
 
 def _select_notices(incident: Incident) -> dict[Notice, list[PastRecipient]]:

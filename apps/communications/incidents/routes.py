@@ -15,17 +15,19 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.chat.role_mentions import resolve_mentions
+from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
-from apps.incidents.models import Client, Incident
+from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
+from apps.incidents.models import Client
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider
 from apps.notifications.models import Notification
-from apps.notifications.outbox import NotificationFields, enqueue
+from apps.notifications.outbox import NotificationFields
 from apps.notifications.scoped_channels import find_connection
 from apps.notifications.time_format import format_local_time
 from apps.providers import registry
@@ -40,10 +42,16 @@ from apps.status_pages.updates.playbook_messages import list_status_page_entries
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, list_receiving_audiences
 from apps.status_pages.updates.resolution import get_resolution_text
 from apps.timeline.audit_log import record_event
-from apps.timeline.models import Visibility
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event, Visibility
 
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
 MAX_REASON_LENGTH = 120
+
+
+@event_handler("route status updates", events.UPDATE_POSTED, eager=True)
+def route_posted_update(event: Event) -> None:
+    route_update(Update.objects.get(pk=event.subject_id))
 
 
 @transaction.atomic
@@ -52,7 +60,7 @@ def route_update(update: Update) -> int:
 
     Return the number of messages queued.
     """
-    unrouted = Update.objects.select_for_update(of=("self",), skip_locked=True).filter(pk=update.pk, routed_at=None)
+    unrouted = Update.objects.select_for_update(of=("self",), no_key=True).filter(pk=update.pk, routed_at=None)
     locked_update = unrouted.select_related("incident").first()
     if locked_update is None:
         return 0
@@ -93,12 +101,15 @@ def _should_send_now(route: Route, update: Update) -> bool:
     return route.timing == RouteTiming.AT_ONCE
 
 
-def send_to_newly_due_routes(incident: Incident) -> int:
-    """Send the latest external update to the notification rules (routes) that were waiting. Return the number queued.
+@event_handler("send updates to waiting rules", IDENTIFIED, RECOVERY_STARTED, CLIENTS_MARKED, eager=True)
+def send_to_newly_due_routes(event: Event) -> int:
+    """Send the latest external update to the notification rules (routes) that were waiting.
 
     A route waits either until the investigation ends, or until its client is marked as affected, which makes it
     eligible.
     """
+    incident = event.incident
+    assert incident is not None
     latest_update = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("-created_at").first()
     if latest_update is None:
         return 0
@@ -169,7 +180,7 @@ def _queue_message(route: Route, update: Update, message: MessageText, mentions:
         # `reason` is the deduplication key, so a copy for a merged duplicate needs its own.
         suffix = "" if incident == update.incident else f":{incident.number}"
         reason = f"update:{update.pk}:{route.pk}{suffix}"
-        queued_count += enqueue(
+        queued_count += enqueue_in_thread(
             route.connection, message.body, reason=reason, scopes=(), subject=message.subject, **fields
         )
     return queued_count
@@ -190,7 +201,7 @@ def _queue_for_channel(update: Update) -> int:
     fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
     if not is_default_channel:
         fields["channel"] = update.channel
-    return enqueue(chat, update.text, reason=f"update:{update.pk}:channel", scopes=(), **fields)
+    return enqueue_in_thread(chat, update.text, reason=f"update:{update.pk}:channel", scopes=(), **fields)
 
 
 def _resolve_status_page_entries(update: Update) -> int:
@@ -201,7 +212,7 @@ def _resolve_status_page_entries(update: Update) -> int:
     for entry in list_status_page_entries(update.incident):
         connection = Connection.objects.filter(pk=entry.connection_id, organisation_id=update.organisation_id).first()
         if connection:
-            queued_count += enqueue(
+            queued_count += enqueue_in_thread(
                 connection,
                 update.text,
                 reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],  # the deduplication key

@@ -7,20 +7,15 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from django.conf import settings
-from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
-from django.db.models.functions import Now
 
 from apps.accounts.scopes import Scope
 from apps.chat.incident_channels import request_channel
 from apps.chat.live_messages import is_internal_chat
-from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
+from apps.chat.threads import enqueue_in_thread
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import scope
 from apps.incidents.events import ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, MOVED
 from apps.incidents.models import Incident
-from apps.notifications.outbox import enqueue
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.providers.models import Connection
 from apps.status_pages import status_labels
@@ -28,40 +23,23 @@ from apps.status_pages.models import NotifiedStatus
 from apps.status_pages.route_matching import has_eligible_route
 from apps.status_pages.subscribers.past_recipients import list_past_recipients, record_message
 from apps.status_pages.updates.posting import lock_incident
-from apps.status_pages.updates.resolution import SWEEP_WINDOW
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 SCOPE_CHANGE_KINDS = (MOVED.name, ENVIRONMENT_ADDED.name, ENVIRONMENT_REMOVED.name)
 
 
-def get_recently_rescoped_incidents() -> QuerySet[Incident]:
-    """Return the open incidents whose environments changed recently."""
-    return Incident.objects.active().filter(Exists(_get_recent_events().filter(incident=OuterRef("pk"))))
-
-
-@periodic_task("announce incident scope changes", interval_seconds=30, due=[get_recently_rescoped_incidents])
-def announce_missed_changes() -> int:
-    """Queue the announcements that were missed because a process crashed. Return the number queued."""
-    return sum(process_each(get_recently_rescoped_incidents(), announce_scope_changes))
-
-
-@transaction.atomic
-def announce_scope_changes(incident: Incident) -> int:
-    """Announce the incident's recent changes and return the number of messages queued. Idempotent.
-
-    The events of one transaction are one change, which each chat receives as one message.
-    """
-    incident = lock_incident(incident.pk, incident.organisation_id)
-    if incident.resolved_at:
-        return 0
-    events_by_transaction = defaultdict(list)
-    for event in _get_recent_events().filter(incident=incident).order_by("pk"):
-        events_by_transaction[event.transaction].append(event)
-    return sum(_announce_change(incident, change) for change in events_by_transaction.values())
-
-
-def _get_recent_events() -> QuerySet[Event]:
-    return Event.objects.filter(kind__in=SCOPE_CHANGE_KINDS, occurred_at__gt=Now() - SWEEP_WINDOW)
+@event_handler("announce incident scope changes", MOVED, ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, eager=True)
+def announce_scope_change(event: Event) -> None:
+    """The events of one transaction are one change, which each chat receives as one message."""
+    assert event.incident_id is not None
+    related = Event.objects.filter(incident=event.incident_id, transaction=event.transaction)
+    change = list(related.filter(kind__in=SCOPE_CHANGE_KINDS).order_by("pk"))
+    if event != change[0]:
+        return
+    incident = lock_incident(event.incident_id, event.organisation_id)
+    if not incident.resolved_at:
+        _announce_change(incident, change)
 
 
 def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
@@ -87,7 +65,7 @@ def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
         gets_further_updates = is_affected or has_eligible_route(incident, chat)  # a route is a notification rule
         text = _build_text(incident, change, chat, chat_environment_ids, is_following=gets_further_updates)
         scopes = [Scope(environment=environment_id) for environment_id in chat_environment_ids & changed_ids]
-        was_queued = enqueue(chat, text, reason=f"event:{change[0].pk}", scopes=scopes, incident=incident)
+        was_queued = enqueue_in_thread(chat, text, reason=f"event:{change[0].pk}", scopes=scopes, incident=incident)
         if not was_queued:
             continue
         queued_count += 1

@@ -15,7 +15,6 @@ from apps.accounts.permissions import list_roles_with_permission
 from apps.accounts.scopes import get_scope
 from apps.accounts.visibility import can_see
 from apps.chat.live_messages import is_internal_chat
-from apps.communications import dispatcher
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.configuration_models import format_variables
 from apps.deployments.events import DEPLOYMENT_REGISTERED
@@ -24,6 +23,7 @@ from apps.deployments.permissions import may_see_releases
 from apps.detection.failed_verifications import filter_events, find_failure, find_regression_during_outage
 from apps.detection.one_click_rollback import may_roll_back
 from apps.notifications.personal_messages import RecipientChannels, notify_people
+from apps.notifications.scoped_channels import CHAT_ROLE
 
 
 def notify_of_failure(deployment: Deployment) -> int:
@@ -33,7 +33,7 @@ def notify_of_failure(deployment: Deployment) -> int:
     In production, the first user on call is also phoned, and their quiet hours are overridden.
     """
     failure = find_failure(deployment) or find_regression_during_outage(deployment)
-    if failure is None or dispatcher.is_muted():
+    if failure is None:
         return 0
     environment = deployment.environment
     shifts = schedule.list_on_call(environment.organisation_id)
@@ -50,7 +50,7 @@ def notify_of_failure(deployment: Deployment) -> int:
     scopes = [get_scope(environment)]
     queued_count = 0
     # Post only in the environment's own chat, because members of other chats may not have access to the environment.
-    for chat in environment.connections.filter(role=dispatcher.CHAT_ROLE).select_related("connection"):
+    for chat in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
         text = body if is_internal_chat(chat.connection) else f"{failure.title}."
         text += f"\n{settings.BASE_URL}{failure.path}"
         queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)

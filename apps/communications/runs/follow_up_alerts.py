@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from django.conf import settings
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.scopes import get_scope
-from apps.communications.dispatcher import SWEEP_WINDOW, enqueue, get_incident_chat
+from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
 from apps.rollbacks.models import FollowUpStage
 from apps.rollbacks.states import StageState
 
@@ -24,7 +27,7 @@ def get_failed_stages() -> QuerySet[FollowUpStage]:
     """Return the stages that ended as failed or unknown in the last hour."""
     return FollowUpStage.objects.filter(
         state__in=sorted(WARNING_BY_STATE),
-        finished_at__gt=Now() - SWEEP_WINDOW,
+        finished_at__gt=Now() - timedelta(hours=1),
         rollback__environment__archived_at=None,
     )
 
@@ -39,7 +42,7 @@ def queue_warnings() -> int:
 def _queue_warning(stage: FollowUpStage) -> int:
     """Warn the incident's chat that follow-up checks after a rollback did not pass. Return the number queued."""
     run = stage.rollback
-    chat = get_incident_chat(run.incident, run.organisation_id)
+    chat = find_connection(CHAT_ROLE, run.incident, run.organisation_id)
     if chat is None:
         return 0
     link = settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])
@@ -50,4 +53,6 @@ def _queue_warning(stage: FollowUpStage) -> int:
         reason = f"not-well:{run.group_id}:{stage.state}"
         group_url = settings.BASE_URL + run.group.get_absolute_url()
         lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
-    return enqueue(chat, "\n".join(filter(None, lines)), reason=reason, scopes=[get_scope(run)], incident=run.incident)
+    return enqueue_in_thread(
+        chat, "\n".join(filter(None, lines)), reason=reason, scopes=[get_scope(run)], incident=run.incident
+    )

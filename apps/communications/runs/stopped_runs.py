@@ -24,6 +24,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.chat import group_progress
+from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.reachability import MAX_NAMES_LISTED
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.run_messages import StoppedMessage, build_stopped_group_message, build_stopped_message
@@ -31,10 +32,11 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
+from apps.incidents.terms import is_urgent
 from apps.notifications.formats import get_chat_provider, is_email_provider
 from apps.notifications.models import Notification
-from apps.notifications.outbox import NotificationFields, enqueue
-from apps.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.notifications.outbox import NotificationFields
+from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import list_run_connections
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
@@ -319,7 +321,9 @@ def _queue_for_routes(
             continue  # the rule reaches no new address or chat
         fields: NotificationFields = {"incident": incident, "route": route, "recipients": new_emails}
         reason = f"{round_key}:{route.pk}"
-        enqueue(route.connection, message.text, reason=reason, scopes=scopes, subject=message.subject, **fields)
+        enqueue_in_thread(
+            route.connection, message.text, reason=reason, scopes=scopes, subject=message.subject, **fields
+        )
         route_names.append(route.name)
     return route_names
 

@@ -6,11 +6,9 @@ from uuid import UUID
 
 from django import forms
 from django.contrib import messages
-from django.contrib.auth.decorators import login_not_required
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
@@ -24,9 +22,8 @@ from apps.communications.approvals import reachability
 from apps.communications.sample_message import send_test_notification
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
-from apps.notifications.models import Device, Notification, PersonalChannel
+from apps.notifications.models import Device, PersonalChannel
 from apps.notifications.people import devices, preferences
-from apps.notifications.people import messages as personal_notices
 
 CHANNEL_CHOICES = [
     (PersonalChannel.MAIL.value, "Email"),
@@ -117,25 +114,6 @@ def send_test(request: Request) -> HttpResponse:
             "administrator to set up email.",
         )
     return redirect("communications:notification_settings")
-
-
-@require_GET
-def open_notice(request: Request, pk: UUID) -> HttpResponse:
-    """Mark a notification as opened and redirect to its subject."""
-    linked = Notification.objects.exclude(link_url="")
-    # The recipient has already read the message, even if its scope is unknown or partly hidden from them.
-    notification = linked.filter(pk=pk, person=request.person).first() or get_or_404(linked, request, pk=pk)
-    subject_url = personal_notices.mark_opened(notification, by=request.person)
-    return redirect(subject_url)
-
-
-@csrf_exempt  # service workers have no CSRF token; the signed URL authenticates them
-@login_not_required
-@require_POST
-def record_receipt(request: HttpRequest, word: str) -> HttpResponse:
-    """Record that a device has displayed a notification. `word` is the signed token from the URL."""
-    personal_notices.mark_shown(word)
-    return HttpResponse(status=204)
 
 
 @require_GET

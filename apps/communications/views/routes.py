@@ -14,7 +14,7 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.visibility import filter_by_visibility, filter_visible_to
-from apps.chat import accounts, role_mentions
+from apps.chat import accounts, role_mentions, threads
 from apps.communications.channels import Channel, get_channel_inventory
 from apps.communications.incidents import routes as notification_routes
 from apps.communications.views.forms import ChannelMentionForm, ChatGroupsForm, ExternalIncidentForm, RouteForm
@@ -23,7 +23,6 @@ from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
-from apps.notifications import outbox
 from apps.notifications.models import Notification
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
@@ -53,7 +52,7 @@ def route_list(request: Request) -> HttpResponse:
         return render(request, "communications/new_route.html", {"form": form}, status=422 if form.errors else 200)
 
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
-    mention_policy = outbox.get_mention_policy(request.organisation.pk)
+    mention_policy = threads.get_mention_policy(request.organisation.pk)
     mention_form = ChannelMentionForm(
         initial={
             "channel_severities": mention_policy.channel_severities,
@@ -100,7 +99,7 @@ def save_mention_policy(request: Request) -> HttpResponse:
     form = ChannelMentionForm(request.POST)
     if not form.is_valid():
         raise InvalidInputError("Select severities from the list. Nothing was changed.")
-    outbox.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
+    threads.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
     messages.success(request, "Mention settings saved. They apply to new incidents.")
     return redirect("communications:routes")
 
@@ -136,7 +135,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     notification_rows = [
         {
             "notification": notification,
-            "by": accounts.get_transport_label(notification),
+            "by": notification.transport_label,
             "to": accounts.get_recipient_label(notification),
         }
         for notification in newest_first[:MAX_LISTED_NOTIFICATIONS]

@@ -17,7 +17,6 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.communications import dispatcher
 from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import replay_group, replay_rollback
@@ -39,6 +38,7 @@ from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.models import Update
 from apps.status_pages.updates import lifecycle as updates
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import ignoring_events
 from apps.timeline.models import Visibility
 
 MINUTE = timedelta(minutes=1)
@@ -78,7 +78,7 @@ class HistoryReplay:
             self.schedule.append(ScheduledAction(self._get_time(incident), partial(self._start_incident, incident)))
         for drill in data.DRILLS:
             self.schedule.append(ScheduledAction(self._get_time(drill), partial(self._hold_drill, drill)))
-        with dispatcher.muted():
+        with ignoring_events(self.organisation.pk):
             while self.schedule:  # an incident schedules its own resolution and post-mortem
                 self.schedule.sort(key=lambda scheduled: scheduled.timestamp)
                 timestamp, action = self.schedule.pop(0)

@@ -75,7 +75,7 @@ def enqueue_for_person(
     is_push = channel is PersonalChannel.PHONE  # PHONE means web push; SMS and calls are separate channels
     if not is_push:  # a push notification carries its link separately
         # This URL records that the notification was read, then redirects to `link_url`.
-        tracking_url = settings.BASE_URL + reverse("communications:message", args=[notification_id])
+        tracking_url = settings.BASE_URL + reverse("notifications:message", args=[notification_id])
         text = f"{text}\n\n{tracking_url}"
 
     if connection is not None:
@@ -106,12 +106,12 @@ def enqueue_for_person(
 
 def get_tracking_url(notification: Notification) -> str:
     """Return the absolute URL that marks the notice as opened and redirects to its subject."""
-    return settings.BASE_URL + reverse("communications:message", args=[notification.pk])
+    return settings.BASE_URL + reverse("notifications:message", args=[notification.pk])
 
 
 def get_receipt_path(notification: Notification) -> str:
     """Return the signed path to which a device reports that it displayed the notice."""
-    return reverse("communications:create_receipt", args=[RECEIPT_SIGNER.sign(notification.pk.hex)])
+    return reverse("notifications:create_receipt", args=[RECEIPT_SIGNER.sign(notification.pk.hex)])
 
 
 def mark_opened(notification: Notification, *, by: Person) -> str:

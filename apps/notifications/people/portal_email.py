@@ -13,19 +13,17 @@ from django.core.mail import EmailMultiAlternatives
 
 from apps.core.email_layout import render_email
 from apps.notifications.models import Notification
-from apps.paging.page_links import get_outgoing_text
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 from rollback_portal.sdk.shared.smtp_replies import ReplyKind, SmtpReply, format_reply
 
 MAX_ERROR_LENGTH = 500
 
 
-def send_email(notification: Notification, attempt: AttemptContext) -> Outcome:
+def send_email(notification: Notification, text: str, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. Retries reuse the Message-ID, so mailboxes can deduplicate them."""
     assert notification.person is not None
     host = urlsplit(settings.BASE_URL).hostname or "localhost"
     headers = {"Message-ID": f"<{notification.pk}@{host}>", "Auto-Submitted": "auto-generated"}
-    text = get_outgoing_text(notification)
     html = render_email(notification.subject, text, sender=notification.organisation.name)
     message = EmailMultiAlternatives(notification.subject, text, to=[notification.person.email], headers=headers)
     message.attach_alternative(html, "text/html")

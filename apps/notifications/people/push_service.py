@@ -13,7 +13,6 @@ from apps.notifications.models import Device, Notification
 from apps.notifications.people import devices, web_push
 from apps.notifications.people.messages import get_receipt_path, get_tracking_url
 from apps.notifications.people.preferences import is_in_quiet_hours
-from apps.paging.page_links import get_acknowledgement_url
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
@@ -26,7 +25,7 @@ DEVICE_GONE_MESSAGE = "The push subscription for {device} is no longer valid. Re
 RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
 
-def send_push(notification: Notification, device: Device, attempt: AttemptContext) -> Outcome:
+def send_push(notification: Notification, device: Device, url: str, attempt: AttemptContext) -> Outcome:
     """Make one delivery attempt. A retry replaces the earlier notification on the device.
 
     Deactivates the device if the push service reports that its subscription is gone.
@@ -43,7 +42,7 @@ def send_push(notification: Notification, device: Device, attempt: AttemptContex
         "Urgency": "normal" if is_silent else "high",
         "Topic": (notification.approval_request_id or notification.pk).hex,  # replaces an undelivered message
     }
-    body = web_push.encrypt(_build_payload(notification, is_silent), device.public_key, device.secret)
+    body = web_push.encrypt(_build_payload(notification, url, is_silent), device.public_key, device.secret)
     request = http_client.Request(
         host,
         "POST",
@@ -85,12 +84,12 @@ def _handle_response(response: http_client.Response, device: Device) -> Outcome:
     )
 
 
-def _build_payload(notification: Notification, is_silent: bool) -> bytes:
+def _build_payload(notification: Notification, url: str, is_silent: bool) -> bytes:
     """Build the JSON payload for the service worker, including the path for its display receipt."""
     payload = {
         "title": notification.subject or notification.text.partition("\n")[0],
         "body": notification.text[:MAX_BODY_LENGTH],
-        "url": get_acknowledgement_url(notification) or get_tracking_url(notification),
+        "url": url or get_tracking_url(notification),
         "receipt": get_receipt_path(notification),
         "tag": str(notification.approval_request_id or notification.pk),
         "silent": is_silent,

@@ -29,12 +29,13 @@ from apps.deployments.image_models import (
 from apps.deployments.models import Deployment, Environment
 from apps.providers import events as provider_events
 from apps.providers.models import Connection
-from apps.providers.registry import get_provider
+from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS
 from apps.releases.targets.eligibility import filter_default_targets
 from apps.releases.targets.image_lookup import ROUTINE_INTERVAL, ImageLookup, supports_image_checks
 from apps.releases.targets.listeners import notify_target_listeners
 from apps.releases.tracking.host import HostReport
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.image_names import MAX_IMAGE_NAME_LENGTH, parse_image
@@ -52,16 +53,6 @@ OLDER_PROBLEM_INTERVAL = MAX_MISSING_AGE - timedelta(minutes=10)
 MAX_DEPLOYMENTS_PER_PASS = 25  # paces a backlog, because a rollback pulls from the same registry
 MAX_UNLISTED_AGE = timedelta(days=1)  # monitoring ends once the target probe has ignored a deployment for this long
 RESULT_FIELDS = ("stored_image_report", "image_missing_until", "next_image_check_at")
-CONNECTION_EVENT_KINDS = frozenset(
-    kind.name
-    for kind in (
-        provider_events.CREATED,
-        provider_events.CHANGED,
-        provider_events.CREDENTIALS_REPLACED,
-        provider_events.CREDENTIALS_RELEASED,
-        provider_events.REMOVED,
-    )
-)
 
 
 @dataclass(frozen=True)
@@ -146,17 +137,25 @@ def check_due_images() -> int:
     return len(results)
 
 
-def on_event_recorded(sender: object, *, event_id: UUID, kind: str, organisation_id: UUID, **kwargs: object) -> None:
+@event_handler(
+    "check images again",
+    provider_events.CREATED,
+    provider_events.CHANGED,
+    provider_events.CREDENTIALS_REPLACED,
+    provider_events.CREDENTIALS_RELEASED,
+    provider_events.REMOVED,
+    eager=True,
+)
+def recheck_images(event: Event) -> None:
     """Check the organisation's images again when a connection that can look them up has changed."""
-    if kind not in CONNECTION_EVENT_KINDS:
-        return
-    event = Event.objects.get(pk=event_id)
-    connection = Connection.objects.get(pk=event.subject_id)
-    provider_class = type(get_provider(connection.provider))
-    if not supports_image_checks(provider_class):
+    connection = Connection.objects.filter(pk=event.subject_id).first()
+    try:
+        if connection is None or not supports_image_checks(type(get_provider(connection.provider))):
+            return
+    except UnknownProviderError:  # its plugin was uninstalled
         return
     RegistryImage.objects.filter(connection=connection).update(expires_at=Now(), retry_at=None)
-    not_yet_due = Deployment.objects.filter(organisation=organisation_id, next_image_check_at__gt=Now())
+    not_yet_due = Deployment.objects.filter(organisation=event.organisation_id, next_image_check_at__gt=Now())
     _reschedule(not_yet_due, delay=timedelta())
 
 

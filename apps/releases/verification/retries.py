@@ -14,19 +14,26 @@ from apps.deployments.verification import VerificationState
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.releases.tracking.live_release import request_verification
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 ENVIRONMENT_EVENT_KINDS = {deployment_events.ENVIRONMENT_CHANGED.name, deployment_events.ENVIRONMENT_RESTORED.name}
 SCOPE_EVENT_KINDS = {incident_events.ENVIRONMENT_RECOVERED.name, incident_events.ENVIRONMENT_REMOVED.name}
-INCIDENT_EVENT_KINDS = {incident_events.RESOLVED.name, *SCOPE_EVENT_KINDS}
-RETRY_EVENT_KINDS = {*ENVIRONMENT_EVENT_KINDS, *INCIDENT_EVENT_KINDS, deployment_events.SERVICE_RESTORED.name}
 
 
-def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
+@event_handler(
+    "retry inconclusive verifications",
+    deployment_events.ENVIRONMENT_CHANGED,
+    deployment_events.ENVIRONMENT_RESTORED,
+    deployment_events.SERVICE_RESTORED,
+    incident_events.RESOLVED,
+    incident_events.ENVIRONMENT_RECOVERED,
+    incident_events.ENVIRONMENT_REMOVED,
+    eager=True,
+)
+def retry_inconclusive(event: Event) -> None:
     """Retry inconclusive verifications after an environment is changed or restored, or an incident in it ends."""
-    if kind not in RETRY_EVENT_KINDS:
-        return
-    environments = _filter_environments(Event.objects.get(pk=event_id))
+    environments = _filter_environments(event).order_by("pk")
     for environment in environments.filter(archived_at=None, live__verification_state=VerificationState.INCONCLUSIVE):
         _retry(environment)
 

@@ -36,7 +36,8 @@ from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.updates.posting import list_receiving_audiences
 from apps.status_pages.updates.resolution import get_resolution_text
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.timeline.models import Visibility
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event, Visibility
 from rollback_portal.sdk.capabilities.inbound_events import SupportsBounceReports
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import get_cause
@@ -48,12 +49,17 @@ BAD_RECIPIENT_STATUSES = (None, 400, 422)  # one bad address fails the batch, lo
 FINAL_RECIPIENT_STATUSES = ("taken", "gone", "rejected")  # accepted, nonexistent or rejected, so never retried
 
 
+@event_handler("email status updates", events.UPDATE_POSTED)
+def email_posted_update(event: Event) -> None:
+    email_subscribers(Update.objects.get(pk=event.subject_id))
+
+
 @transaction.atomic
 def email_subscribers(update: Update) -> int:
     """Queue emails about a status update, and return the number of subscribers that this call queued them for."""
-    unsent = Update.objects.select_for_update(of=("self",), skip_locked=True).filter(pk=update.pk, mailed_at=None)
+    unsent = Update.objects.select_for_update(of=("self",), no_key=True).filter(pk=update.pk, mailed_at=None)
     locked_update = unsent.select_related("incident__organisation").first()
-    if locked_update is None:  # already handled, or another worker is handling it
+    if locked_update is None:  # already handled
         return 0
     Update.objects.filter(pk=locked_update.pk).update(mailed_at=database_now())
     connection = subscriptions.get_email_connection(locked_update.incident.organisation)

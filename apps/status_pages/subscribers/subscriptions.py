@@ -32,6 +32,7 @@ from apps.status_pages.models import Component, Link, StatusPage, SubscribedComp
 from apps.status_pages.subscribers import email_texts
 from apps.status_pages.subscribers.email_texts import get_subscription_url, parse_subscription_token
 from apps.timeline.audit_log import record_event
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 CONFIRMATION_TTL = timedelta(days=1)
@@ -119,15 +120,13 @@ def follow_incident(incident: Incident, *, by: Person) -> Subscription:
     return confirm(subscription)
 
 
-def on_event_recorded(sender: object, *, kind: str, event_id: UUID, **kwargs: object) -> None:
-    """Move a person's subscriptions to their new address, because the old one may be given to someone else."""
-    if kind != EMAIL_CHANGED.name:
-        return
-    person = Person.objects.get(pk=Event.objects.get(pk=event_id).subject_id)
+@event_handler("move subscriptions to a new address", EMAIL_CHANGED, eager=True)
+def move_to_new_address(event: Event) -> None:
+    """Move a person's subscriptions, because their old address may be given to someone else."""
+    person = Person.objects.get(pk=event.subject_id)
     outdated = Subscription.objects.filter(person=person).exclude(email=person.email)
-    with transaction.atomic():
-        delete_subscriptions(Subscription.objects.filter(email=person.email, incident__in=outdated.values("incident")))
-        outdated.update(email=person.email)
+    delete_subscriptions(Subscription.objects.filter(email=person.email, incident__in=outdated.values("incident")))
+    outdated.update(email=person.email)
 
 
 @transaction.atomic

@@ -5,12 +5,15 @@ from __future__ import annotations
 from datetime import timedelta
 
 from django.db import transaction
+from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.actors import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import InvalidInputError
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
 from apps.deployments import validation
 from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
@@ -75,6 +78,18 @@ def post_update(
             incident, fields, by=by, next_update_minutes=next_update_minutes, policy_decision=policy_decision
         )
     return publish_update(incident, fields, by=by, next_update_minutes=next_update_minutes)
+
+
+def get_newly_overdue_incidents() -> QuerySet[Incident]:
+    overdue_events = Event.objects.filter(
+        incident=OuterRef("pk"), kind=events.UPDATE_OVERDUE.name, occurred_at__gte=OuterRef("next_update_at")
+    )
+    return Incident.objects.active().filter(~Exists(overdue_events), next_update_at__lt=Now())
+
+
+@periodic_task("record overdue status updates", interval_seconds=10, due=[get_newly_overdue_incidents])
+def record_overdue_updates() -> int:
+    return sum(process_each(get_newly_overdue_incidents(), record_overdue))
 
 
 @transaction.atomic

@@ -3,34 +3,29 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
-from uuid import UUID
 
-from django.db import transaction
 from django.db.models import QuerySet
-from django.db.models.functions import Now
 
-from apps.core.task_isolation import process_each
 from apps.incidents.commitments import FollowUp
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.time_format import format_local_time
+from apps.rollbacks.events import STEP_SUCCEEDED
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.states import AttemptState, StepState
 from apps.status_pages import events
 from apps.status_pages.updates.posting import lock_incident
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
+from apps.timeline.consumers import event_batch_handler
 from apps.timeline.models import Event, Visibility
 
-SWEEP_WINDOW = timedelta(hours=1)
 NEXT_UPDATE_RE = re.compile(r"\b(?:next update (?:in|within)|updates? every) (\d{1,4}) ?min", re.IGNORECASE)
-
-_handled_step_ids: set[UUID] = set()  # per-process cache: plans are large and this runs every two seconds
 
 
 @dataclass(frozen=True)
@@ -49,32 +44,12 @@ def list_status_page_entries(incident: Incident) -> list[StatusPageEntry]:
     return [_build_entry(step) for step in steps.select_related("rollback__plan")]
 
 
-def get_entry_creation_steps() -> QuerySet[Step]:
-    """Return all steps that opened an entry on an external status page."""
-    return _get_succeeded_steps("status").filter(action="create")
-
-
-def get_recent_chat_steps() -> QuerySet[Step]:
-    """Return the steps that recently posted a chat message for an active incident."""
-    return _get_succeeded_steps("chat").filter(
-        finished_at__gt=Now() - SWEEP_WINDOW, rollback__incident__in=Incident.objects.active()
-    )
-
-
-def apply_update_deadlines() -> int:
-    """Set incident deadlines from playbook chat messages that promise a next update. Return how many were set."""
-    steps = get_recent_chat_steps()
-    step_ids = set(steps.values_list("pk", flat=True))
-    unhandled_ids = step_ids - _handled_step_ids  # a per-process cache, which avoids reloading large plans
-    unhandled_steps = steps.filter(pk__in=unhandled_ids).select_related("rollback__plan").order_by("finished_at")
-    _handled_step_ids.intersection_update(step_ids)  # evict steps that are no longer recent from the cache
-    return sum(process_each(unhandled_steps, _handle_chat_step))
-
-
-def _handle_chat_step(step: Step) -> int:
-    applied_count = _apply_update_deadline(step)
-    _handled_step_ids.add(step.pk)
-    return applied_count
+@event_batch_handler("apply update deadlines", STEP_SUCCEEDED)
+def apply_update_deadlines(step_events: Sequence[Event]) -> None:
+    """Set incident deadlines from playbook chat messages that promise a next update."""
+    steps = _get_succeeded_steps("chat").filter(rollback__in={event.subject_id for event in step_events})
+    for step in steps.select_related("rollback__plan").order_by("finished_at"):
+        _apply_update_deadline(step)
 
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
@@ -99,9 +74,8 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         yield FollowUp(title, owner="", due_at=due_at, completed_at=fulfilled_at, evidence=evidence, url=url)
 
 
-@transaction.atomic
-def _apply_update_deadline(step: Step) -> int:
-    """Set the next-update deadline announced in a step's message. Return 1 if it was set, otherwise 0.
+def _apply_update_deadline(step: Step) -> None:
+    """Set the next-update deadline announced in a step's message.
 
     Does nothing if it was set before, an external update has been posted since, or the incident is resolved.
     """
@@ -109,12 +83,12 @@ def _apply_update_deadline(step: Step) -> int:
     message = _render_parameters(planned_step).get("text", "")
     match = NEXT_UPDATE_RE.search(str(message))
     if match is None or step.finished_at is None or step.rollback.incident_id is None:
-        return 0
+        return
     incident = lock_incident(step.rollback.incident_id, step.organisation_id)
     deadline_events = get_events_about(step).filter(kind=events.UPDATE_DEADLINE_SET.name)
     later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gt=step.finished_at)
     if incident.state == IncidentState.RESOLVED or deadline_events.exists() or later_updates.exists():
-        return 0
+        return
 
     announced_minutes = int(match[1])
     due_at = step.finished_at + timedelta(minutes=announced_minutes)
@@ -124,7 +98,6 @@ def _apply_update_deadline(step: Step) -> int:
     record_event(
         events.UPDATE_DEADLINE_SET, step, by=SYSTEM, incident=incident, name=step.name, promised=due_text, due_at=due_at
     )
-    return 1
 
 
 def _build_entry(step: Step) -> StatusPageEntry:

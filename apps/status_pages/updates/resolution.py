@@ -5,28 +5,27 @@ from __future__ import annotations
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
-from django.db.models.functions import Now
+from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.checklists import lifecycle
 from apps.core.clock import database_now
-from apps.core.task_isolation import process_each
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.environment_status import get_firing_alerts, get_overall_health
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.status_pages.events import UPDATE_POSTED
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PHASES
 from apps.status_pages.updates import approval, playbook_messages
 from apps.status_pages.updates.fact_check import list_data_losses
 from apps.status_pages.updates.posting import lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, System
+from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
 
-SWEEP_WINDOW = timedelta(hours=1)
 SUMMARY_DEADLINE = timedelta(hours=24)
 RESOLVED_PHASE = IncidentState.RESOLVED
 MAX_DATA_LOSS_ITEMS = 5
@@ -34,34 +33,17 @@ MAX_ITEM_LENGTH = 500
 LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
 
 
-def post_missing_resolutions() -> int:
-    """Post a resolution update for each recently resolved incident that lacks one. Return how many. Idempotent."""
-    return sum(process_each(get_unannounced_resolutions(), post_resolution))
-
-
-def _get_recently_resolved() -> QuerySet[Incident]:
-    # `resolved_at` is when the impact ended and can be backdated. `marked_resolved_at` is when someone resolved it.
-    is_recent = Q(resolved_at__gt=Now() - SWEEP_WINDOW) | Q(marked_resolved_at__gt=Now() - SWEEP_WINDOW)
-    return Incident.objects.unmerged().filter(is_recent, state=RESOLVED_PHASE)
-
-
-def get_unannounced_resolutions() -> QuerySet[Incident]:
-    """Return the recently resolved incidents that may need a resolution update. `post_resolution` checks each one."""
-    external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
-    # A merged duplicate may have been announced. A merge after the resolution must not trigger another update.
-    has_earlier_duplicates = Exists(
-        Incident.objects.filter(merged_into=OuterRef("pk"), merged_at__lt=OuterRef("marked_resolved_at"))
-    )
-    status_page_posts = playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk"))
-    may_be_announced = Exists(external_updates) | Exists(status_page_posts) | has_earlier_duplicates
-
-    resolutions_for_approval = PendingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
-    candidates = _get_recently_resolved().filter(may_be_announced, ~Exists(resolutions_for_approval))
-
-    widest_audience_first = external_updates.order_by("audience", "-created_at")  # "public" sorts before "stakeholder"
-    last_phase = Subquery(widest_audience_first.values("phase")[:1])
-    lacks_resolution = Q(last_phase=None) | ~Q(last_phase=RESOLVED_PHASE)
-    return candidates.annotate(last_phase=last_phase).filter(lacks_resolution)
+@event_handler("announce resolutions", RESOLVED, UPDATE_POSTED, eager=True)
+def announce_resolution(event: Event) -> None:
+    """Post the resolution, and again if an update that awaited approval has since announced the incident as ongoing."""
+    incident = event.incident
+    if incident is None or incident.state != RESOLVED_PHASE:
+        return
+    if event.kind == UPDATE_POSTED.name:
+        was_submitted = PendingUpdate.objects.filter(incident=incident, phase=RESOLVED_PHASE).exists()
+        if event.visibility == Visibility.INTERNAL or was_submitted:
+            return
+    post_resolution(incident)
 
 
 @transaction.atomic

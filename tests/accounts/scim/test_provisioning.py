@@ -29,6 +29,7 @@ from tests.accounts.support.scim import (
     to_members,
     vote,
 )
+from tests.timeline.consuming import consuming_events
 
 
 def test_existing_user_is_found_and_adopted(idp, rae):
@@ -52,7 +53,7 @@ def test_provisioned_user_signs_in_through_invitation(idp, team, mailoutbox):
     assert get_role_slugs(kim) == set()
 
 
-def test_deactivation_is_immediate_even_with_an_email_change(idp, team, ada, rae, django_capture_on_commit_callbacks):
+def test_deactivation_is_immediate_even_with_an_email_change(idp, team, ada, rae):
     browser = sign_in(rae)
     session_key = browser.session.session_key
     api_client = make_api_client(rae)
@@ -63,7 +64,7 @@ def test_deactivation_is_immediate_even_with_an_email_change(idp, team, ada, rae
     )
     vote(rae)
 
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         idp.patch_user(rae, replace_email("archive@harbour.example"), replace("active", "False"))
 
     assert (rae.active, rae.email) == (False, "rae@harbour.example")
@@ -88,10 +89,8 @@ def test_deactivation_and_email_change_invalidate_the_invite_link(idp, rae):
         invite_links.get_valid_link(new_secret)
 
 
-def test_last_administrator_stays_and_approvers_are_notified_once(
-    idp, ada, rae, sam, django_capture_on_commit_callbacks
-):
-    with django_capture_on_commit_callbacks(execute=True):
+def test_last_administrator_stays_and_approvers_are_notified_once(idp, ada, rae, sam):
+    with consuming_events():
         error = idp.patch_user(ada, replace("active", False), status=409)
         idp.send("delete", f"Users/{ada.pk}", status=409)
     assert error["detail"] in sign_in(ada).get(SETTINGS_PATH).text

@@ -13,26 +13,29 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.on_call.rotations import set_rotation
+from apps.communications.delivery import deliver_pages
 from apps.deployments.models import Environment
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.paging import alert_paging, external_pagers, lifecycle, moves
 from apps.paging.models import Page
 from apps.providers.models import Connection
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.detection.support.alert_state import connect, notify
 from tests.detection.support.alerts import create_rule
 from tests.incidents.factories import create_production_environment
 
 WORKER_TASKS = (
+    consume_events,
     alert_paging.page_on_call,
     alert_paging.page_for_new_alerts,
     moves.transfer_pages,
     lifecycle.advance_due_pages,
     external_pagers.queue_state_changes,
-    delivery.deliver_pages,
-    delivery.deliver_due,
+    deliver_pages,
+    deliver_messages,
 )
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from apps.communications.incidents.routes import create_route
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 
 PAGERDUTY_INCIDENT_ID = "QMOTION00411"
@@ -26,7 +26,7 @@ def pager(environment, provider_simulators):
 
 def deliver():
     Notification.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
-    while delivery.deliver_due():
+    while deliver_messages():
         pass
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from apps.notifications import delivery
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
@@ -57,5 +57,5 @@ def list_emails(simulators, to=ADA):
 
 
 def deliver():
-    while delivery.deliver_due():
+    while deliver_messages():
         pass

@@ -13,6 +13,7 @@ from apps.releases.targets.eligibility import get_eligibility
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.public_url import get_observation, record_probe_hour
 from tests.incidents.factories import IncidentFactory
+from tests.timeline.consuming import consuming_events
 
 MISTYPED_ENDPOINT = {"path": "/helth", "header": "x-version"}
 
@@ -73,9 +74,7 @@ def test_cause_of_an_incident_is_no_baseline(team):
 
 
 @pytest.mark.parametrize("is_primary", [True, False])
-def test_incident_stops_counting_where_the_environment_has_recovered(
-    team, is_primary, django_capture_on_commit_callbacks
-):
+def test_incident_stops_counting_where_the_environment_has_recovered(team, is_primary):
     other = EnvironmentFactory(service=team.environment.service, name="eu")
     incident = IncidentFactory(environment=team.environment if is_primary else other, started_at=team.now)
     set_impacts(incident, [ImpactChange(other), ImpactChange(team.environment)], by=team.admin)
@@ -83,7 +82,7 @@ def test_incident_stops_counting_where_the_environment_has_recovered(
     assert team.run(release).state == "inconclusive"
     assert get_eligibility(release).status == "no_evidence"
 
-    with frozen_at(team.now), django_capture_on_commit_callbacks(execute=True):
+    with frozen_at(team.now), consuming_events():
         set_impacts(incident, [ImpactChange(team.environment, recovered=True)], by=team.admin)
 
     assert get_eligibility(release).status == "unverified"

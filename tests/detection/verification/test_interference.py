@@ -15,6 +15,7 @@ from apps.status_pages.models import Component, Maintenance
 from rollback_portal.clock_jumps import reschedule_after_jump
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
+from tests.timeline.consuming import consuming_events
 
 
 def declare_incident(team):
@@ -100,7 +101,7 @@ def test_maintenance_restarts_the_window_and_its_errors_do_not_count(team):
     assert team.run(release).state == "verified"
 
 
-def test_incident_prevents_a_pass_until_it_is_resolved(team, django_capture_on_commit_callbacks):
+def test_incident_prevents_a_pass_until_it_is_resolved(team):
     release = team.deploy("v1")
     incident = declare_incident(team)
     verdict = team.run(release)
@@ -108,23 +109,21 @@ def test_incident_prevents_a_pass_until_it_is_resolved(team, django_capture_on_c
     assert verdict.reason.startswith("An incident was open")
     assert incident.reference not in verdict.reason
 
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         resolve(team, incident)
 
     assert team.run(release).state == "verified"
 
 
 @pytest.mark.parametrize("is_moved", [True, False])
-def test_release_is_observed_again_when_its_environment_leaves_the_incident(
-    team, django_capture_on_commit_callbacks, is_moved
-):
+def test_release_is_observed_again_when_its_environment_leaves_the_incident(team, is_moved):
     release = team.deploy("v1")
     other = EnvironmentFactory(service=team.environment.service, name="eu")
     incident = IncidentFactory(environment=team.environment if is_moved else other, started_at=team.now)
     scope.add_environments(incident, [team.environment], by=team.admin)
     assert team.run(release).state == "inconclusive"
 
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         if is_moved:
             scope_changes.move(incident, other, by=team.admin)
         else:
@@ -134,15 +133,13 @@ def test_release_is_observed_again_when_its_environment_leaves_the_incident(
 
 
 @pytest.mark.parametrize("seconds_before_resolution", [30, 130])
-def test_release_that_an_incident_suspects_is_not_observed_again(
-    team, django_capture_on_commit_callbacks, seconds_before_resolution
-):
+def test_release_that_an_incident_suspects_is_not_observed_again(team, seconds_before_resolution):
     release = team.deploy("v1")
     incident = declare_incident(team)
     Incident.objects.update(suspect=release)
     team.run(release, seconds_before_resolution)
 
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         resolve(team, incident)
 
     assert team.run(release).state == "inconclusive"

@@ -11,6 +11,7 @@ from apps.health.models import VerificationSample
 from apps.releases.verification import hooks
 from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES
 from tests.detection.support.public_url import get_observation, record_probe_hour
+from tests.timeline.consuming import consuming_events
 
 VERSION_ENDPOINT = {"path": "/", "header": "x-version"}
 
@@ -325,12 +326,12 @@ def test_portal_that_was_down_for_most_of_the_window_gives_no_verdict(team, upti
     assert team.run(release, 1).state == "inconclusive"
 
 
-def test_release_without_a_source_is_observed_once_it_has_one(team, django_capture_on_commit_callbacks):
+def test_release_without_a_source_is_observed_once_it_has_one(team):
     team.configure(public_url="")
     release = team.deploy("v1")
     assert team.run(release, 1).state == "inconclusive"
 
-    with django_capture_on_commit_callbacks(execute=True):
+    with consuming_events():
         lifecycle.change_environment(team.environment, by=team.admin, public_url=team.site.url)
 
     assert team.run(release).state == "verified"

@@ -7,7 +7,6 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications import dispatcher
 from apps.communications.runs import run_notifications, stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments import lifecycle as deployments
@@ -25,6 +24,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.drills.unattended.conftest import PLAYBOOK
 from tests.incidents.factories import record_probe_round
 from tests.racing import race_pool
@@ -41,7 +41,7 @@ def assert_restored(scenario):
 
 
 def assert_no_one_was_paged(scenario):
-    dispatcher.sweep()
+    consume_events()
     stopped_runs.notify_operators()
     run_notifications.announce_runs()
     assert not Notification.objects.filter(connection=scenario.get_connection("paging")).exists()

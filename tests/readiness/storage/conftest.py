@@ -5,9 +5,10 @@ from datetime import timedelta
 import pytest
 from django.db.models import F
 
-from apps.readiness import change_events, checking, evaluation
+from apps.readiness import checking, evaluation
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory
@@ -76,10 +77,10 @@ def advance_time(**duration):
 
 def settle(*environments):
     """Leave the environments checked, with no unread event and no pending request."""
-    change_events.read_new_events()
+    consume_events()
     for environment in environments:
         checking.run_check(environment)
-    change_events.read_new_events()
+    consume_events()
 
 
 def list_requested():

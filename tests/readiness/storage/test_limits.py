@@ -16,6 +16,7 @@ from apps.readiness import change_events, checking, polled_inputs, rate_limits, 
 from apps.readiness.current import get_readiness
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rate_limits import Budget, HostingAccount
+from apps.timeline.consumers import consume_events
 from apps.timeline.isolation import row_security
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -103,7 +104,7 @@ def test_change_to_one_environment_overtakes_a_bulk_change(evaluate, monkeypatch
     *_, changed = environments = create_environments(3)
     settle(*environments)
     change_all(environments, monkeypatch)
-    change_events.read_new_events()
+    consume_events()
     advance_time(minutes=1)
     assert not EnvironmentReadiness.objects.filter(is_urgent=True).exists()
     EnvironmentReadiness.objects.exclude(environment=changed).update(due_at=timezone.now() - timedelta(hours=1))
@@ -112,7 +113,7 @@ def test_change_to_one_environment_overtakes_a_bulk_change(evaluate, monkeypatch
         polled_inputs.compare_inputs()
     elif change == "release":
         DeploymentFactory(environment=changed)
-        change_events.read_new_events()
+        consume_events()
     else:
         rechecks.request_recheck([changed.pk])
     advance_time(seconds=6)
@@ -125,7 +126,7 @@ def test_result_stays_valid_for_an_hour_after_a_bulk_change(evaluate, monkeypatc
     environments = create_environments(2)
     settle(*environments)
     change_all(environments, monkeypatch)
-    change_events.read_new_events()
+    consume_events()
 
     def get_state_after(minutes):
         advance_time(minutes=minutes)

@@ -9,9 +9,10 @@ from django.db import connection, connections
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
-from apps.readiness import change_events, rechecks, scheduler
+from apps.readiness import rechecks, scheduler
 from apps.readiness.current import get_readiness
 from apps.readiness.models import EnvironmentReadiness
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
@@ -148,7 +149,7 @@ def test_check_waits_briefly_for_an_active_run(scenario, evaluate):
 
 def test_new_environment_gets_a_real_result_from_the_periodic_tasks():
     environment = EnvironmentFactory()
-    change_events.read_new_events()
+    consume_events()
     advance_time(seconds=6)
     assert scheduler.run_due_checks() == 1
     readiness = get_readiness(environment, FULL_VISIBILITY)

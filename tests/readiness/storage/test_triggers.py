@@ -12,13 +12,14 @@ from apps.deployments.models import Environment
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as connections
 from apps.providers.runners.lifecycle import revoke_runner
-from apps.readiness import change_events, checking, polled_inputs, rechecks, scheduler
+from apps.readiness import checking, polled_inputs, rechecks, scheduler
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.releases import marking
 from apps.releases.targets.probe import probe_targets
 from apps.releases.tracking import host_polling
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events, get_unread_logs
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.support.scim import deprovision
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -81,20 +82,13 @@ CHANGES = {
 def test_change_requests_a_recheck_of_the_environments_that_it_affects(team, name):
     make_change, expected = CHANGES[name]
     make_change(team)
-    assert change_events.read_new_events() == 1
+    consume_events()
     assert list_requested() == {getattr(team, attribute) for attribute in expected}
-    assert change_events.read_new_events() == 0
-
-
-def test_long_backlog_of_events_rechecks_the_organisation(team, monkeypatch):
-    monkeypatch.setattr(change_events, "MAX_EVENTS_PER_PASS", 0)
-    TokenFactory(person=team.admin)
-    change_events.read_new_events()
-    assert list_requested() == {team.production, team.staging, team.other_service}
+    assert not get_unread_logs().exists()
 
 
 def test_nothing_is_due_while_nothing_changes(team):
-    modules = {module.__name__ for module in (change_events, polled_inputs, rechecks, scheduler)}
+    modules = {module.__name__ for module in (polled_inputs, rechecks, scheduler)}
     tasks = [task for task in list_periodic_tasks() if task.function.__module__ in modules]
     due_query = DueQuery([task.due_conditions for task in tasks])
     assert due_query.execute() == (False,) * len(modules)
@@ -105,7 +99,7 @@ def test_nothing_is_due_while_nothing_changes(team):
 
 
 def test_new_environment_is_requested(environment):
-    change_events.read_new_events()
+    consume_events()
     assert list_requested() == {environment}
 
 
@@ -120,14 +114,14 @@ def test_archived_environment_is_not_checked_until_it_is_restored(environment, a
     settle(environment)
     archiving.archive_environment(environment, by=admin)
     advance_time(days=1)
-    change_events.read_new_events()
+    consume_events()
     environment.refresh_from_db()
     assert get_readiness(environment, FULL_VISIBILITY).unknown_reason == UnknownReason.ARCHIVED
     assert not scheduler.get_due_rows().exists()
     assert not polled_inputs.get_due_rows().exists()
 
     archiving.restore_environment(environment, by=admin)
-    change_events.read_new_events()
+    consume_events()
     environment.refresh_from_db()
     assert list_requested() == {environment}
     assert get_readiness(environment, FULL_VISIBILITY).state == "unknown"

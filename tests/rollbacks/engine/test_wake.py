@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from apps.approvals.events import GRANTED
-from apps.communications import dispatcher
 from apps.rollbacks import wake
+from apps.timeline.consumers import HANDLERS, EventHandler
 from rollback_portal.instance.data_dir import ROOT
 from tests.rollbacks.conftest import ONLY_HOSTING
 
@@ -84,6 +84,9 @@ def test_queued_hints_are_dropped_after_failure(tmp_path: Path) -> None:
 def test_hint_of_final_vote_is_sent_before_notifications(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     rollback, calls = scenario.propose(ONLY_HOSTING), []
     monkeypatch.setattr(wake.hint_sender, "enqueue", calls.append)
-    monkeypatch.setitem(dispatcher.EVENT_HANDLERS, GRANTED.name, lambda event: calls.append(event.kind))
+    handler = EventHandler(
+        "test", frozenset({GRANTED.name}), lambda events: calls.append(events[0].kind), is_eager=True
+    )
+    monkeypatch.setitem(HANDLERS, handler.name, handler)
     scenario.approve(rollback)
     assert calls == [rollback.pk, GRANTED.name]

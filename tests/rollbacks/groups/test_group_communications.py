@@ -15,7 +15,6 @@ from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
 from apps.chat import buttons, group_progress, live_messages, votes
 from apps.chat.models import LiveMessageKind
-from apps.communications import dispatcher
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import group_notifications, run_notifications, stopped_runs
 from apps.core.exceptions import ApplicationError
@@ -32,6 +31,7 @@ from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from rollback_portal.metrics import PortalCollector
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
@@ -79,12 +79,12 @@ def test_each_approver_of_any_member_is_notified_once(fleet: Fleet, chat: Connec
     revision = fleet.publish("regional", "approvals: {all_of: [founder, technical-lead]}")
     group = fleet.propose([fleet.web], [fleet.eu, MemberRequest(fleet.us, revision)])
     everyone_once = {"channel": 1, "Ava": 1, "Cleo": 1, "Tess": 1}
-    dispatcher.sweep()
+    consume_events()
     assert count_by_recipient("asked:") == everyone_once
     assert get_gauges()["portal_approval_requests", "rollback.start"] == 1
 
     reminders.remind(get_member(group, fleet.web).approval_request, by=fleet.rae)
-    dispatcher.sweep()
+    consume_events()
     assert count_by_recipient("asked-again:") == everyone_once
     with pytest.raises(ApplicationError) as error:
         reminders.remind(get_member(group, fleet.eu).approval_request, by=fleet.rae)
@@ -100,7 +100,7 @@ def test_lapsed_approval_sends_one_reminder(fleet: Fleet, chat: Connection) -> N
     fleet.vote(fleet.propose(), fleet.ava)
     PersonFactory(organisation=fleet.organisation, name="Finn", roles=["founder"])
     accounts.deactivate_person(fleet.ava, by=SYSTEM)
-    dispatcher.sweep()
+    consume_events()
     assert count_by_recipient("asked-again:") == {"channel": 1, "Finn": 1, "Cleo": 1}
 
 

@@ -9,9 +9,10 @@ from standardwebhooks import Webhook
 
 from apps.incidents import lifecycle as incidents
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
+from apps.webhooks import worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from apps.webhooks.openapi import add_webhooks
-from apps.webhooks.worker import deliver_webhooks
 from tests.providers.raw import RawServer
 
 ENDPOINTS = "/api/v1/webhook-endpoints"
@@ -73,3 +74,9 @@ def retry_now():
     WebhookDelivery.objects.exclude(next_attempt_at=None).update(next_attempt_at=Now())
     WebhookEndpoint.objects.update(throttled_until=None)
     return deliver_webhooks()
+
+
+def deliver_webhooks():
+    """Queue the new events and send what is due, as a worker does. Return the number of attempts."""
+    consume_events()
+    return worker.deliver_webhooks()

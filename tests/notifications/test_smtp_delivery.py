@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from apps.communications.incidents.routes import create_route
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.status_pages.models import Subscription
 from apps.status_pages.status_page import public_page
@@ -13,6 +12,7 @@ from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
 from tests.communications.fake_services import mail_server
+from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
 from tests.providers.conftest import allow_loopback
 from tests.providers.factories import ConnectionFactory
@@ -45,7 +45,7 @@ def mail(environment, server):
 
 def deliver_retries():
     Notification.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
-    delivery.deliver_due()
+    deliver_messages()
 
 
 def subscribe(environment, mail, admin, emails):
@@ -62,7 +62,7 @@ def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, ma
     # The server defers Bo's email and permanently rejects UNKNOWN_RECIPIENT.
     server.answers[b"<bo"] = "451 come back later"
     post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Some pages fail to load.")
-    delivery.deliver_due()
+    deliver_messages()
     assert [email["To"] for email in server.mails] == [ADA]
     # The retry reaches Bo without emailing Ada again.
     del server.answers[b"<bo"]
@@ -78,7 +78,7 @@ def test_sending_limit_pauses_no_one_and_each_subscriber_gets_one_email(environm
     subscribe(environment, mail, amy, [UNKNOWN_RECIPIENT, *emails])
     server.sending_limit, server.limit_answers = 3, {b"MAIL FROM": "550 5.4.5 Daily user sending limit exceeded"}
     post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Some pages fail to load.")
-    delivery.deliver_due()
+    deliver_messages()
     deliver_retries()  # the limit still applies
     assert list(Notification.objects.filter(connection=mail).values_list("state", "recipients")) == [
         ("waiting", emails[3:])
@@ -94,7 +94,7 @@ def test_rejected_connection_is_retried_without_splitting_the_batch(environment,
     subscribe(environment, mail, amy, [ADA, BO])
     server.answers = dict.fromkeys((b"EHLO", b"HELO"), "554 5.7.1 Access denied")
     post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Some pages fail to load.")
-    delivery.deliver_due()
+    deliver_messages()
     assert server.commands.count("EHLO") == 1
     server.answers = {}
     deliver_retries()
@@ -109,7 +109,7 @@ def test_route_emails_its_recipients(environment, mail, server, amy, ian):
     post_update(
         IncidentFactory(environment=environment), by=ian, audience="stakeholder", text="Some pages fail to load."
     )
-    delivery.deliver_due()
+    deliver_messages()
     (email,) = server.mails
     assert "Some pages fail to load." in email.get_body(("plain",)).get_content()
     assert "Some pages fail to load." in email.get_body(("html",)).get_content()

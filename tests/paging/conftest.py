@@ -2,8 +2,37 @@
 
 import pytest
 
+from tests.communications.fixtures import (
+    api_client_for,
+    browser_for,
+    chat,
+    environment,
+    ian,
+    incident,
+    linked_account,
+    lost_signal,
+    mallory,
+    mia,
+    slack,
+    stella,
+)
 from tests.communications.support.paging import Team
 from tests.providers.factories import ConnectionFactory
+
+__all__ = [
+    "api_client_for",
+    "browser_for",
+    "chat",
+    "environment",
+    "ian",
+    "incident",
+    "linked_account",
+    "lost_signal",
+    "mallory",
+    "mia",
+    "slack",
+    "stella",
+]
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ from datetime import timedelta
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
 from apps.incidents.commitments import list_open_follow_ups
-from apps.notifications import delivery
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import render_template
+from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
@@ -36,7 +36,7 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
     )
     run = scenario.run(scenario.approve(scenario.propose(MESSAGING_PLAYBOOK)))
     assert run.state == "succeeded"
-    delivery.deliver_due()
+    deliver_messages()
     scenario.incident.refresh_from_db()
     # The step's message announces the next update in 15 minutes.
     assert scenario.incident.next_update_at == run.steps.get(name="Tell the team").finished_at + timedelta(minutes=15)
@@ -49,7 +49,7 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
     post_update(
         scenario.incident, by=scenario.rae, audience="internal", text=done_template.text, channel=done_template.channel
     )
-    delivery.deliver_due()
+    deliver_messages()
     channels = scenario.outside.state("slack")["workspaces"]["motion-mavericks"]["channels"].values()
     assert "v2.30.4 is back." in [
         entry["text"] for channel in channels if channel["name"] == "general" for entry in channel["messages"]
@@ -57,6 +57,6 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
 
     # Resolving the incident also resolves the status page entry that the run created.
     lifecycle.resolve(scenario.incident, by=scenario.rae)
-    delivery.deliver_due()
+    deliver_messages()
     status_writes = [entry for entry in scenario.outside.journal("statuspage") if entry["method"] in ("PATCH", "PUT")]
     assert "resolved" in str(status_writes[-1])

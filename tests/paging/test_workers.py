@@ -9,17 +9,18 @@ from django.core import mail
 from django.db import connection, transaction
 from django.db.models import Min
 
+from apps.communications.delivery import deliver_pages
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert
 from apps.incidents.merging import merge
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import move
-from apps.notifications import delivery
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.people.messages import enqueue_for_person
 from apps.paging import alert_paging, lifecycle, moves
 from apps.paging.models import Page
 from tests.communications.support.paging import list_paged_addresses, run_workers
+from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
 
 
@@ -51,7 +52,7 @@ def test_page_task_sends_only_pages(team):
     queue_routine_email(team.manager)
     team.send_alert("Payments are down")
     alert_paging.page_on_call()
-    assert delivery.deliver_pages() == 1
+    assert deliver_pages() == 1
     assert list_paged_addresses() == [team.primary.email]
 
 
@@ -66,7 +67,7 @@ def test_page_does_not_inherit_backoff_of_another_email(team, monkeypatch):
     Notification.objects.update(attempts=8)
     with monkeypatch.context() as patch:
         patch.setattr(mail.EmailMessage, "send", refuse_while_alert_arrives)
-        delivery.deliver_due()
+        deliver_messages()
     assert list_paged_addresses() == [team.primary.email]
 
 

@@ -17,6 +17,7 @@ from apps.chat import accounts, buttons
 from apps.chat.live_messages import build_request_card
 from apps.core.exceptions import ApplicationError
 from apps.notifications.models import ChatAccount, Notification
+from apps.notifications.people.chat_accounts import get_active_accounts
 from apps.providers.adapters.slack.conversation_blocks import build_payload
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.timeline.audit_log import SYSTEM
@@ -282,4 +283,4 @@ def test_account_matches_any_workspace_id_and_links_to_one_person(linked_account
     with pytest.raises(ApplicationError, match="already linked to another user"):
         accounts.link_account(accounts.parse_link_token(token, ian.organisation_id), by=ian)
     accounts.link_account(accounts.parse_link_token(token, mia.organisation_id), by=mia)
-    assert [chat_account.team for chat_account in accounts.get_active_accounts(chat)] == ["E1"]
+    assert [chat_account.team for chat_account in get_active_accounts(chat)] == ["E1"]

@@ -12,11 +12,11 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.reminders import remind
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.sample_message import send_test_notification
-from apps.notifications import delivery
 from apps.notifications.models import Notification
 from apps.notifications.people import preferences
 from apps.providers.connections import webhooks
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
@@ -72,11 +72,11 @@ def list_twilio_requests(simulators):
 @pytest.mark.django_db(transaction=True)
 def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_simulators, incident, ian, mia, twilio):
     approval_request = request_approval(incident, ian)
-    delivery.deliver_due()
+    deliver_messages()
     assert list_twilio_requests(provider_simulators) == [], "the initial request must not trigger an SMS or a call"
     remind(approval_request, by=ian, slot_position=1)
     assert describe_reminder_channels(approval_request, 1) == ["Mia Castellano via email, SMS and phone call"]
-    delivery.deliver_due()
+    deliver_messages()
     (_, called, spoken), (_, texted, text) = list_twilio_requests(provider_simulators)
     assert (called, texted) == (NUMBER, NUMBER)
     assert "Reminder: approval needed by" in spoken
@@ -115,7 +115,7 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
     ) == ["call"]
     # The call is dropped because the request is closed before delivery.
     questions.void(approval_request, by=ian, reason="not needed")
-    delivery.deliver_due()
+    deliver_messages()
     assert list_twilio_requests(provider_simulators) == []
     # A P3 reminder queues no further call.
     incident.severity = "P3"
@@ -127,7 +127,7 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
 @pytest.mark.django_db(transaction=True)
 def test_sample_notification_and_phone_number_validation(provider_simulators, incident, mia, browser_for):
     assert "SMS and phone call" in send_test_notification(mia)
-    delivery.deliver_due()
+    deliver_messages()
     assert [kind for kind, *_ in list_twilio_requests(provider_simulators)] == ["CA", "SM"]
     # A number without a country code cannot be used.
     mia.phone = "0170 1234567"

@@ -11,21 +11,25 @@ from django.db import connections
 from django.utils import timezone
 
 from apps.approvals.requests.lifecycle import request_approval
-from apps.communications import dispatcher
-from apps.notifications import delivery
+from apps.chat.threads import enqueue_thread_root
+from apps.communications.delivery import POLICY
+from apps.notifications import delivery, destinations
 from apps.notifications.models import Notification
-from apps.notifications.outbox import enqueue, enqueue_thread_root
+from apps.notifications.outbox import enqueue
+from apps.notifications.scoped_channels import find_connection
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from tests.accounts.factories import PersonFactory
+from tests.communications.support.worker import deliver_messages
 
 
 @pytest.fixture
 def notification(incident):
     """A pending message in a thread whose root is already posted."""
-    chat = dispatcher.get_incident_chat(incident, incident.organisation_id)
+    chat = find_connection("chat", incident, incident.organisation_id)
     enqueue_thread_root(chat, incident)
-    delivery.deliver_due()
+    deliver_messages()
     enqueue(chat, "Hello <!channel>", reason="test", scopes=(), incident=incident)
     return Notification.objects.get(reason="test")
 
@@ -38,14 +42,14 @@ def list_posts(simulators, text="Hello"):
 def retry_now(notification):
     """Make the notice due and run delivery."""
     Notification.objects.filter(pk=notification.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
-    delivered = delivery.deliver_due()
+    delivered = deliver_messages()
     notification.refresh_from_db()
     return delivered
 
 
 def test_notification_is_delivered_once_and_logged(notification, provider_simulators):
-    assert delivery.deliver_due() == 1
-    assert delivery.deliver_due() == 0
+    assert deliver_messages() == 1
+    assert deliver_messages() == 0
     notification.refresh_from_db()
     assert (notification.state, notification.attempts, notification.last_error) == ("delivered", 1, "")
     assert notification.external_reference
@@ -61,7 +65,7 @@ def test_notices_are_deduplicated_by_reason(notification, incident):
 def test_lost_response_does_not_cause_duplicate_post(notification, provider_simulators):
     # Slack stores the message, but the connection is reset before the response arrives.
     provider_simulators.inject_fault("reset_after", slug="slack")
-    assert delivery.deliver_due() == 0
+    assert deliver_messages() == 0
     notification.refresh_from_db()
     assert (notification.state, notification.attempts) == ("waiting", 1)
     assert notification.last_error
@@ -72,7 +76,7 @@ def test_lost_response_does_not_cause_duplicate_post(notification, provider_simu
 
 def test_no_repost_while_lookup_fails(notification, provider_simulators):
     provider_simulators.inject_fault("reset_after", slug="slack")
-    assert delivery.deliver_due() == 0
+    assert deliver_messages() == 0
     # The lookup that would find the first post fails once, including its retries.
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=MAX_READ_ATTEMPTS)
     assert retry_now(notification) == 0
@@ -104,7 +108,7 @@ def test_retries_back_off(notification, provider_simulators):
 
 def test_retry_after_is_respected(notification, provider_simulators):
     provider_simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
-    delivery.deliver_due()
+    deliver_messages()
     notification.refresh_from_db()
     assert (notification.next_attempt_at - timezone.now()).total_seconds() > 100
 
@@ -112,7 +116,7 @@ def test_retry_after_is_respected(notification, provider_simulators):
 def test_permanent_error_abandons_notice_and_records_event(notification, provider_simulators):
     # The bot leaves the channel, so no retry can succeed.
     provider_simulators.run_action("slack", "leave", organisation="motion-mavericks", channel="incidents")
-    delivery.deliver_due()
+    deliver_messages()
     notification.refresh_from_db()
     assert notification.state == "given_up"
     event = Event.objects.get(kind="notice.given_up")
@@ -127,10 +131,10 @@ def test_notice_is_abandoned_after_max_attempts(notification, provider_simulator
 
 
 def test_notice_is_reclaimed_after_lease_expires(notification, provider_simulators):
-    claimed = delivery._claim(notification.pk)
-    assert delivery.deliver_due() == 0, "another worker holds the lease"
+    claimed = claim(notification)
+    assert deliver_messages() == 0, "another worker holds the lease"
     assert retry_now(notification) == 1
-    assert delivery._save_outcome(claimed, delivery._send(claimed)) is False, (
+    assert delivery._save_outcome(POLICY, claimed, delivery._send(claimed.lease, POLICY)) is False, (
         "a stale claim must not overwrite the outcome"
     )
     notification.refresh_from_db()
@@ -142,7 +146,7 @@ def test_notice_is_reclaimed_after_lease_expires(notification, provider_simulato
 def test_many_workers_deliver_each_message_once(notification, provider_simulators):
     def run_worker(_):
         try:
-            return delivery.deliver_due()
+            return deliver_messages()
         finally:
             connections.close_all()
 
@@ -171,31 +175,23 @@ def create_approval_request(incident, ian):
 def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, provider_simulators, settings):
     settings.BASE_URL = "https://portal.example"
     create_approval_request(incident, ian)
+    consume_events()
     notification = Notification.objects.get(approval_request__isnull=False, person=None)
     headline, incident_line, approvers_line, *_ = notification.text.split("\n")
     assert re.fullmatch(r"Approval needed by .+: Roll back portal to v2\.30\.4", headline)
     assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
     assert notification.text.endswith("https://portal.example/rollbacks/1/")
-    assert delivery.deliver_due() == 3, "the thread root, the request in the thread, and an email to the founder"
+    assert deliver_messages() == 3, "the thread root, the request in the thread, and an email to the founder"
     assert len(list_posts(provider_simulators, "Founder must approve")) == 1
 
 
-def test_sweep_finds_request_whose_signal_was_lost(incident, ian):
-    create_approval_request(incident, ian)  # inside the test's transaction no signal is sent
+def test_request_is_announced_once_without_the_signal(incident, ian):
+    create_approval_request(incident, ian)
     assert not Notification.objects.exists()
-    assert dispatcher.sweep() == 2  # one chat message and one email
-    assert dispatcher.sweep() == 0
-    assert set(
-        Notification.objects.filter(approval_request__isnull=False).values_list("delivery_channel", flat=True)
-    ) == {"", "mail"}
-
-
-def test_sweep_query_count_is_bounded(incident, ian, django_assert_max_num_queries):
-    for _ in range(5):
-        create_approval_request(incident, ian)
-    dispatcher.sweep()
-    with django_assert_max_num_queries(11):
-        assert dispatcher.sweep() == 0
+    consume_events()
+    consume_events()
+    channels = Notification.objects.filter(approval_request__isnull=False).values_list("delivery_channel", flat=True)
+    assert sorted(channels) == ["", "mail"]
 
 
 @pytest.mark.django_db(transaction=True)
@@ -203,38 +199,44 @@ def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_si
     provider_simulators.inject_fault("hang_before", slug="slack", reads=None, times=100, seconds=60)
     requests_before = provider_simulators.journal("slack")
     create_approval_request(incident, ian)
+    consume_events()
     assert provider_simulators.journal("slack") == requests_before
+
+
+def claim(notification):
+    (candidate,) = destinations.list_candidates(destinations.get_due_notifications().filter(pk=notification.pk), [])
+    return delivery.Attempt(candidate, destinations.claim(candidate))
 
 
 def steal_claim(notification):
     """Expire the lease and return a second worker's claim."""
     Notification.objects.filter(pk=notification.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
-    return delivery._claim(notification.pk)
+    return claim(notification)
 
 
 def test_worker_with_stale_claim_does_not_send(notification, provider_simulators):
-    stale_claim = delivery._claim(notification.pk)
+    stale_claim = claim(notification)
     steal_claim(notification)
-    assert delivery._save_outcome(stale_claim, delivery._send(stale_claim)) is False
+    assert delivery._save_outcome(POLICY, stale_claim, delivery._send(stale_claim.lease, POLICY)) is False
     assert list_posts(provider_simulators) == []
 
 
 def test_success_is_recorded_even_with_stale_claim(notification, provider_simulators):
-    stale_claim = delivery._claim(notification.pk)
-    outcome = delivery._send(stale_claim)
+    stale_claim = claim(notification)
+    outcome = delivery._send(stale_claim.lease, POLICY)
     current_claim = steal_claim(notification)
-    assert delivery._save_outcome(stale_claim, outcome) is True
+    assert delivery._save_outcome(POLICY, stale_claim, outcome) is True
     notification.refresh_from_db()
     assert notification.state == "delivered"
-    assert delivery._save_outcome(current_claim, delivery._send(current_claim)) is False
+    assert delivery._save_outcome(POLICY, current_claim, delivery._send(current_claim.lease, POLICY)) is False
     assert len(list_posts(provider_simulators)) == 1
 
 
 def test_failure_is_ignored_with_stale_claim(notification, provider_simulators):
-    stale_claim = delivery._claim(notification.pk)
+    stale_claim = claim(notification)
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=None)
-    outcome = delivery._send(stale_claim)
+    outcome = delivery._send(stale_claim.lease, POLICY)
     current_claim = steal_claim(notification)
-    assert delivery._save_outcome(stale_claim, outcome) is False
+    assert delivery._save_outcome(POLICY, stale_claim, outcome) is False
     notification.refresh_from_db()
-    assert (notification.state, notification.attempts) == ("sending", current_claim.attempts)
+    assert (notification.state, notification.attempts) == ("sending", current_claim.lease.row.attempts)

@@ -16,8 +16,7 @@ from apps.accounts.actors import SCIM
 from apps.accounts.events import EMAIL_CHANGED
 from apps.approvals.models import Rule
 from apps.chat import incident_channels, live_messages
-from apps.communications import dispatcher
-from apps.communications.incidents import incident_notices, scope_announcements
+from apps.communications.incidents import incident_notices
 from apps.communications.incidents.routes import create_route, retire_route
 from apps.communications.runs import stopped_runs
 from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
@@ -35,6 +34,7 @@ from apps.status_pages.subscribers import maintenance_notifications, subscriptio
 from apps.status_pages.subscribers.email_texts import get_subscription_token
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import record_event
+from apps.timeline.consumers import consume_events
 from tests.communications.support.paging_routes import pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -66,7 +66,6 @@ def run_tasks():
         maintenance_notifications.notify_of_maintenance()
         maintenance_notifications.notify_past_recipients()
         incident_notices.notify_past_recipients()
-        scope_announcements.announce_missed_changes()
     deliver()
 
 
@@ -296,7 +295,7 @@ def test_notice_does_not_bypass_approval(ada, rule, incident, billing, ian, inbo
 
 def test_notice_waits_for_an_undelivered_update(ada, rule, incident, billing, ian, inbox):
     post_update(incident, by=ian, audience="public", text="Payments fail.")
-    dispatcher.sweep()
+    consume_events()
     scope_changes.move(incident, billing, by=ian)
     assert incident_notices.notify_past_recipients() == 0
     assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN]
@@ -324,8 +323,7 @@ def test_move_is_announced_once_in_both_chats(add_rule, incident, chat, billing,
 
 
 def test_added_environment_is_announced_after_a_lost_signal(incident, chat, billing, billing_chat, ian):
-    with dispatcher.muted():
-        scope.add_environments(incident, [billing], by=ian)
+    scope.add_environments(incident, [billing], by=ian)
     run_tasks()
     assert (len(list_replies(chat)), len(list_replies(billing_chat))) == (0, 1)
     scope_changes.move(incident, billing, by=ian)  # both stay affected

@@ -15,15 +15,16 @@ from apps.approvals.requests.reminders import remind
 from apps.chat import live_messages
 from apps.chat.models import LiveMessage
 from apps.chat.role_mentions import set_groups
-from apps.communications import dispatcher
+from apps.chat.threads import set_mention_policy
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.incidents.routes import create_route
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
 from apps.notifications.models import Notification
-from apps.notifications.outbox import set_mention_policy
 from apps.status_pages.updates.lifecycle import post_update
+from apps.timeline.consumers import consume_events
+from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import deliver, list_button_actions, refresh_live_messages
 from tests.incidents.factories import IncidentFactory, create_production_environment
@@ -95,7 +96,7 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
 
 
 def test_rate_limited_edit_is_retried_later(slack, incident, ian):
-    dispatcher.sweep()
+    consume_events()
     deliver()
     lifecycle.identify(incident, by=ian)
     LiveMessage.objects.update(next_check_at="2020-01-01T00:00Z")
@@ -120,7 +121,7 @@ def test_partner_thread_contains_only_public_content(slack, incident, ian, envir
     lifecycle.take_command(incident, by=ian)
     post_update(incident, by=ian, audience="internal", text=CANARY)
     post_update(incident, by=ian, audience="public", text=f"Some pages fail to load {CANARY.partition(' ')[2]}")
-    dispatcher.sweep()
+    consume_events()
     deliver()
     root_message, reply = slack.list_messages("portal-release")
     thread_json = json.dumps([root_message, reply])
@@ -173,19 +174,18 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
         environment=environment,
         escalation_policy=[{"minutes": 5, "roles": ["founder"]}],
     )
-    dispatcher.sweep()
+    consume_events()
     deliver()
     assert f"<@{linked_account.account}>" in slack.find_message("Pending approval")["text"]
     # A reminder goes to Mia as a direct message.
     remind(approval_request, by=ian)
-    dispatcher.sweep()
+    consume_events()
     deliver()
     assert "Reminder: approval needed by" in slack.find_message("Sent by", "Mia Castellano")["text"]
     # An escalation goes to both Mia and the channel.
     EscalationLevel.objects.update(at="2020-01-01T00:00Z")
     expiry.process_deadlines()
-    event = dispatcher.Event.objects.get(kind="question.rung_reached")
-    dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
+    consume_events()
     deliver()
     assert "Escalated to " in slack.find_message("No decision", "Mia Castellano")["text"]
     assert f"<@{linked_account.account}>" in slack.find_message("No decision")["text"]
@@ -198,7 +198,7 @@ def test_internal_update_mentions_named_roles(slack, chat, incident, ian, mia, l
     set_groups(chat, by=amy, groups={"incident-commander": "S0614TZR7"})
     text = "Heads up, @founder and @incident-commander, but not me@founder.example"
     post_update(incident, by=ian, audience="internal", text=text, channel="#incidents")
-    dispatcher.sweep()
+    consume_events()
     deliver()
     mentions = slack.find_message("Heads up, ")["text"].partition("\n")[0]
     # The commander role is mapped to a Slack group. The founder role is not, so Mia's own account is mentioned.
@@ -230,9 +230,8 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
         destinations.append(describe_reminder_channels(approval_request))
         EscalationLevel.objects.update(at="2020-01-01T00:00Z")
         expiry.process_deadlines()
-        dispatcher.sweep()
-        reached = dispatcher.Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
-        dispatcher.handle_event(None, event_id=reached.pk, kind=reached.kind)
+        consume_events()
+        reached = Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
         notifications = Notification.objects.filter(
             Q(approval_request=approval_request) | Q(reason=f"event:{reached.pk}")
         )

@@ -1,0 +1,121 @@
+"""Queues chat messages in their incident's thread, whose first message may mention the whole channel."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Unpack
+from uuid import UUID
+
+from django.db import transaction
+
+from apps.accounts.actors import Principal
+from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import ADMINISTER
+from apps.accounts.permissions import may
+from apps.accounts.scopes import Scope
+from apps.chat import events
+from apps.chat.models import LiveMessage, LiveMessageKind, MentionPolicy
+from apps.core.clock import database_now
+from apps.incidents.models import Incident
+from apps.incidents.terms import parse_severity
+from apps.notifications import outbox
+from apps.notifications.formats import get_chat_provider
+from apps.notifications.models import Notification
+from apps.notifications.outbox import THREAD_ROOT_PREFIX, NotificationFields
+from apps.providers.models import Connection
+from apps.timeline.audit_log import record_event
+from rollback_portal.sdk.capabilities.chat import MENTION_CHANNEL, MENTION_HERE
+
+
+@transaction.atomic
+def enqueue_in_thread(
+    connection: Connection,
+    text: str,
+    *,
+    reason: str,
+    scopes: Sequence[Scope],
+    subject: str = "",
+    live_kind: str = "",
+    **fields: Unpack[NotificationFields],
+) -> int:
+    """Queue a message as `outbox.enqueue` does and, in a chat's default channel, the root of its incident's thread.
+
+    `live_kind`, if set, makes a chat message a status card that is later edited in place.
+    """
+    notifications = Notification.objects.filter(
+        organisation_id=connection.organisation_id, reason=reason, connection=connection
+    )
+    is_chat = get_chat_provider(connection) is not None
+    incident = fields.get("incident")
+    is_reply = is_chat and "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
+    if is_reply and isinstance(incident, Incident) and not notifications.exists():
+        enqueue_thread_root(connection, incident)
+    created = outbox.enqueue(connection, text, reason=reason, scopes=scopes, subject=subject, **fields)
+    if created and live_kind and is_chat:
+        LiveMessage.objects.create(
+            organisation_id=connection.organisation_id,
+            notification=notifications.get(),
+            kind=live_kind,
+            next_check_at=database_now(),
+        )
+    return created
+
+
+def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
+    """Queue the root message of the incident's thread, once. Return 1 if it is new.
+
+    A root that is waiting for a retry is made due immediately, because a reply depends on it.
+    """
+    dedupe_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
+    text = f"{incident.reference} {incident.severity} {incident.title}"
+    mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
+    fields: NotificationFields = {"incident": incident, "mentions": mentions}
+    created = enqueue_in_thread(
+        connection, text, reason=dedupe_key, scopes=(), live_kind=LiveMessageKind.INCIDENT, **fields
+    )
+    if not created:
+        waiting_roots = Notification.objects.filter(connection=connection, reason=dedupe_key, state="waiting")
+        waiting_roots.update(next_attempt_at=database_now())
+    return created
+
+
+@transaction.atomic
+def set_mention_policy(
+    organisation: Organisation, *, by: Principal, channel_severities: Iterable[str], here_severities: Iterable[str]
+) -> MentionPolicy:
+    """Set the severities that mention all channel members, and those that mention only active members.
+
+    Raises ForbiddenError or InvalidInputError.
+    """
+    may(by, ADMINISTER).raise_if_denied()
+    severity_lists = {
+        "channel_severities": sorted({parse_severity(organisation.pk, severity) for severity in channel_severities}),
+        "here_severities": sorted({parse_severity(organisation.pk, severity) for severity in here_severities}),
+    }
+    policy, _ = MentionPolicy.objects.update_or_create(organisation=organisation, defaults=severity_lists)
+    record_event(
+        events.CHANNEL_MENTIONS_CHANGED,
+        policy,
+        by=by,
+        everybody=_format_severities(policy.channel_severities),  # @channel
+        present=_format_severities(policy.here_severities),  # @here
+    )
+    return policy
+
+
+def get_mention_policy(organisation_id: UUID) -> MentionPolicy:
+    """Return the organisation's channel mention policy, or an unsaved default that mentions no one."""
+    policy = MentionPolicy.objects.filter(organisation_id=organisation_id).first()
+    return policy or MentionPolicy(organisation_id=organisation_id)
+
+
+def get_channel_mentions(severity: str, organisation_id: UUID) -> tuple[str, ...]:
+    """Return the channel-wide mention for this severity: all members, active members or none."""
+    policy = get_mention_policy(organisation_id)
+    if severity in policy.channel_severities:
+        return (MENTION_CHANNEL,)
+    return (MENTION_HERE,) if severity in policy.here_severities else ()
+
+
+def _format_severities(severities: Sequence[str]) -> str:
+    return ", ".join(severities) or "none"

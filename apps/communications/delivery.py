@@ -1,0 +1,39 @@
+"""The tasks that empty the outbox, with the rules that the features add to its delivery."""
+
+from __future__ import annotations
+
+from apps.chat.accounts import get_recipient_label
+from apps.communications.send_methods import get_send_method
+from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
+from apps.notifications import delivery
+from apps.notifications.destinations import get_due_notifications, get_due_pages
+from apps.notifications.models import Notification
+from apps.paging.external_pagers import is_obsolete
+from apps.paging.page_links import mask_secret_link
+from apps.status_pages.subscribers import mailing
+from rollback_portal.sdk.contract import Outcome
+
+
+def _after_attempt(notification: Notification, outcome: Outcome) -> bool:
+    notification.last_error = mask_secret_link(notification, notification.last_error)
+    if notification.state == "waiting":
+        mailing.prepare_retry(notification, outcome)
+        return False
+    if notification.subscribers:  # the whole mailing was recorded when it was queued
+        return mailing.finalize_notification(notification, outcome)
+    return notification.state == "delivered" or not is_obsolete(notification)
+
+
+POLICY = delivery.DeliveryPolicy(get_send_method, mailing.is_sender_rejection, _after_attempt, get_recipient_label)
+
+
+@periodic_task("deliver notifications", interval_seconds=2, due=[get_due_notifications])
+def deliver_due() -> int:
+    """Send the messages that are due, and return the number delivered."""
+    return delivery.deliver(get_due_notifications(), POLICY)
+
+
+@periodic_task("deliver pages", interval_seconds=2, due=[get_due_pages], max_skip_seconds=PAGING_MAX_SKIP_SECONDS)
+def deliver_pages() -> int:
+    """Send the pages that are due, even while `deliver_due` works through a backlog. Return the number delivered."""
+    return delivery.deliver(get_due_pages(), POLICY)
