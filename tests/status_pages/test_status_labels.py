@@ -11,11 +11,11 @@ from apps.status_pages import status_labels
 from tests.conventions.sources import ROOT, list_module_paths
 
 TEMPLATES = [
-    *(f"templates/communications/{name}.html" for name in ("public", "_updates", "_status", "status", "link")),
-    *(f"templates/communications/{name}.html" for name in ("_maintenance", "_maintenance_details")),
+    *(f"templates/status_pages/{name}.html" for name in ("public", "_updates", "_status", "status", "link")),
+    *(f"templates/status_pages/{name}.html" for name in ("_maintenance", "_maintenance_details")),
     "templates/status_pages/_component_history.html",
-    *(f"templates/communications/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
-    *(f"templates/communications/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
+    *(f"templates/status_pages/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
+    *(f"templates/status_pages/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),

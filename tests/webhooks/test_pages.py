@@ -8,7 +8,6 @@ import sys
 import textwrap
 
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
-from apps.webhooks.worker import deliver_webhooks
 from tests.accounts.conftest import sign_in
 from tests.conventions.sources import DOCS
 from tests.free_ports import find_free_port

@@ -19,7 +19,6 @@ from apps.timeline.models import Event
 from apps.webhooks import lifecycle, sending
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from apps.webhooks.payloads import EVENT_NAMES
-from apps.webhooks.worker import deliver_webhooks
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant

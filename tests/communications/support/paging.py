@@ -28,7 +28,7 @@ from tests.detection.support.alerts import create_rule
 from tests.incidents.factories import create_production_environment
 
 WORKER_TASKS = (
-    consume_events,
+    lambda: consume_events() or 0,
     alert_paging.page_on_call,
     alert_paging.page_for_new_alerts,
     moves.transfer_pages,
