@@ -65,6 +65,7 @@ def request_approval(incident, environment, ian):
 def test_workflow_posts_approval_request_and_updates_with_mentions(provider_simulators, environment, incident, ian):
     mia = PersonFactory(organisation=incident.organisation, roles=["founder"], name="Mia Castellano")
     request_approval(incident, environment, ian)
+    deliver()
     post_update(incident, by=ian, audience="internal", text="Ask @founder, please", channel="#incidents")
     deliver()
     root_card, request_card, update_card = (message["card"] for message in list_messages(provider_simulators))

@@ -15,6 +15,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.handlers import DecisionHandlers, Fact
 from apps.chat import accounts, buttons
 from apps.chat.live_messages import build_request_card
+from apps.communications.delivery import deliver_due
 from apps.core.exceptions import ApplicationError
 from apps.notifications.models import ChatAccount, Notification
 from apps.notifications.people.chat_accounts import get_active_accounts
@@ -119,7 +120,7 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
         payload = slack.press(vote_message, "approve", MIA)
         payload["actions"][0].update(overrides)
         assert slack.send(payload).status_code == 200
-        deliver()
+        deliver_due()  # only the reply, so that the card keeps its buttons
         return slack.get_latest_ephemeral()
 
     # A stale content hash, a malformed ID and an unknown ID.

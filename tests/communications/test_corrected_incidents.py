@@ -90,6 +90,7 @@ def test_public_entry_continues_without_disclosing_the_survivor(client, organisa
     assert f'id="incident-{duplicate.pk}"' in client.get("/status/motion/").content.decode()
     assert client.get("/status/motion/subscribe/", {"incident": duplicate.pk}).status_code == 200
     lifecycle.resolve(incident, by=ian)
+    consume_events()
     assert Update.objects.get(phase="resolved").audience == "public"
 
 
@@ -111,6 +112,7 @@ def test_share_links_show_nothing_from_before_the_merge(client, incident, duplic
 
 @pytest.mark.usefixtures("linked_account")
 def test_chat_card_and_commands_lead_to_the_survivor(slack, incident, duplicate, ian):
+    consume_events()
     merging.merge(duplicate, incident, by=ian)
     card, _ = live_messages.build_card(Notification.objects.get(reason=f"incident:{duplicate.pk}"), "incident")
     assert card.title == "INC-2: Merged into INC-1"
@@ -130,7 +132,7 @@ def test_past_incident_notifies_no_one_and_shows_its_duration(organisation, envi
     assert [entry.created_at for entry in status.timeline] == [ended_at, started_at]
 
 
-def test_sweep_announces_a_backdated_resolution(environment, ian):
+def test_backdated_resolution_is_announced(environment, ian):
     started_at = timezone.now() - timedelta(days=2)
     incident = IncidentFactory(environment=environment, started_at=started_at)
     post_update(incident, by=ian, audience="public", text="Payments fail.")

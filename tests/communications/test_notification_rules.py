@@ -55,6 +55,7 @@ def agencies(environment, amy, make_connection):
 
 
 def list_notice_texts(route):
+    consume_events()
     return list(route.notifications.order_by("created_at").values_list("text", flat=True))
 
 

@@ -15,6 +15,7 @@ from apps.playbooks.editor.message_preview import SAMPLE_VALUES
 from apps.playbooks.file_format.parser import parse
 from apps.status_pages.updates.fact_check import find_placeholders
 from apps.status_pages.updates.lifecycle import post_update
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
@@ -57,6 +58,7 @@ def test_preview_equals_what_is_sent(incident, ian, amy, chat, provider_simulato
     mail_rule = create_route(organisation, name="Mail", connection=mail, recipients=["a@example.com"], **rule_fields)
     Incident.objects.filter(pk=incident.pk).update(title=SAMPLE_VALUES["incident.title"])
     post_update(incident, by=ian, audience="stakeholder", text=HOSTILE_TEXT, phase="rolling_back")
+    consume_events()
     slack, email, *_ = preview(organisation, HOSTILE_TEXT, "stakeholder").renderings
     assert (slack.delivery, email.delivery) == ("enabled", "enabled")
     assert slack.text == chat_rule.notifications.get().text

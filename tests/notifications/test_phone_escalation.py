@@ -15,6 +15,7 @@ from apps.communications.sample_message import send_test_notification
 from apps.notifications.models import Notification
 from apps.notifications.people import preferences
 from apps.providers.connections import webhooks
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory, create_production_environment
@@ -110,6 +111,7 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
     # Mia has disabled SMS, so only a call is queued.
     preferences.update_preferences(mia, channels=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
     remind(approval_request, by=ian)
+    consume_events()
     assert list(
         Notification.objects.filter(delivery_channel__in=["text", "call"]).values_list("delivery_channel", flat=True)
     ) == ["call"]

@@ -133,7 +133,7 @@ def test_page_supports_both_sort_orders_and_refreshes_without_javascript(browser
 
 def test_other_organisation_gets_404(browser_for, mallory, incident):
     for name in ("status", "status_stream", "status_poll"):
-        assert browser_for(mallory).get(reverse(f"communications:{name}", args=[incident.pk])).status_code == 404
+        assert browser_for(mallory).get(reverse(f"status_pages:{name}", args=[incident.pk])).status_code == 404
 
 
 def test_update_form_offers_templates_and_posts_update(browser_for, ian, stella, incident):

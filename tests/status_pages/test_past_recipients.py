@@ -145,6 +145,7 @@ def list_replies(chat):
 
 
 def get_root(chat):
+    consume_events()
     return Notification.objects.get(connection=chat, live_message__isnull=False)
 
 
@@ -177,6 +178,7 @@ def test_recipients_follow_moves_resolutions_and_reopening(ada, rule, incident, 
         scope_changes.move(incident, target, by=ian)
         run_tasks()
     lifecycle.resolve(incident, by=ian)
+    consume_events()
     lifecycle.reopen(incident, by=ian, reason="It is back.")
     run_tasks()
     lifecycle.resolve(incident, by=ian)

@@ -55,7 +55,7 @@ def test_link_shows_only_updates_for_its_audience(client, incident, ian):
 def test_tampered_link_returns_404(client, incident, ian, change):
     token = shared_links.get_token(shared_links.create_link(incident, by=ian, audience="public"))
     for name in ("link", "link_stream", "link_poll"):
-        response = client.get(reverse(f"communications:{name}", args=[change(token)]))
+        response = client.get(reverse(f"status_pages:{name}", args=[change(token)]))
         assert response.status_code == 404
     assert "Copy the full link" in response.content.decode()
 

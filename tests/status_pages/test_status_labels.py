@@ -18,7 +18,7 @@ TEMPLATES = [
     *(f"templates/status_pages/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
 ]
 MODULES = [
-    *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),
+    *(name for name in list_module_paths() if name.startswith("apps/status_pages/status_page/")),
     "apps/status_pages/updates/incident_status.py",
     "apps/status_pages/updates/milestones.py",
     "apps/status_pages/subscribers/email_texts.py",

@@ -32,8 +32,11 @@ def test_only_later_subscribed_events_of_the_organisation_are_sent(subscribe, ad
     incidents.resolve(earlier, by=SYSTEM)
     declare(EnvironmentFactory(), "Another organisation")
     declare(environment, "Späť 💥")
-    due_query = DueQuery([task.due_conditions for task in list_periodic_tasks() if task.function is deliver_webhooks])
+    due_query = DueQuery(
+        [task.due_conditions for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
+    )
 
+    consume_events()
     assert any(due_query.execute())
     assert receiver.receive_titles() == ["Späť 💥"]
     assert not any(due_query.execute())
@@ -43,7 +46,7 @@ def test_event_that_commits_after_a_newer_one_is_sent(transactional_db, subscrib
     incident = declare(environment)
     receiver = subscribe(ada, ["incident.declared", "incident.reopened"])
     with transaction.atomic():
-        record_event(incident_events.REOPENED, incident, by=SYSTEM)
+        record_event(incident_events.REOPENED, incident, by=SYSTEM, incident=incident)
         start_thread(lambda: declare(environment), name="declare").result(20)
         assert start_thread(deliver_webhooks, name="deliver").result(20) == 1
 
@@ -132,7 +135,7 @@ def test_endpoint_that_throttles_for_three_days_is_disabled(receiver, environmen
 
 
 def test_idle_portal_gets_no_extra_statement_or_call():
-    (task,) = [task for task in list_periodic_tasks() if task.function is deliver_webhooks]
+    (task,) = [task for task in list_periodic_tasks() if task.function is worker.deliver_webhooks]
     # Tasks with the same interval share one statement for their due conditions.
     intervals = {
         other.interval_seconds for other in list_periodic_tasks() if other.due_conditions and other is not task
