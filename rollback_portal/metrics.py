@@ -42,7 +42,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.audit import daily_check
-from apps.timeline.models import Event
+from apps.timeline.models import Event, FailedEvent
 from rollback_portal import disk, server_errors
 from rollback_portal.distribution import VERSION
 from rollback_portal.engine_status import EngineStatus
@@ -108,7 +108,8 @@ def _collect_engine_gauges(engine: EngineStatus) -> Iterator[Metric]:
         yield GaugeMetricFamily("portal_self_test_age_seconds", "Age of the latest passed self-test.", age_seconds)
     freeze_counts: dict[str, float] = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
     yield _build_labelled_gauge("portal_rollback_freezes", "Active rollback freezes.", ["cause"], freeze_counts)
-    failure_counts = task_health.count_failures(engine.workers)
+    failed_events = FailedEvent.objects.values_list("handler").annotate(Count("pk"))
+    failure_counts = {**task_health.count_failures(engine.workers), **dict(failed_events)}
     failures_help = "Items that a periodic task keeps failing on. A failure of the whole task counts as one."
     yield _build_labelled_gauge("portal_periodic_task_failures", failures_help, ["task"], failure_counts)
 
