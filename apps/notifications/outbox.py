@@ -18,6 +18,7 @@ from apps.providers.models import Connection
 THREAD_ROOT_PREFIX = "incident:"  # `reason` prefix of a thread root
 CORRECTION_PREFIX = "corrected:"  # `reason` prefix of a pager note
 MAX_CHANNEL_LENGTH = 120
+MAX_SUBJECT_LENGTH = 79  # of a subject that the portal writes; users may write longer ones
 
 
 # Bidi controls and invisible characters: our pages make them visible, but email and chat clients would apply them.
@@ -31,6 +32,16 @@ def sanitise_body(text: str) -> str:
 def sanitise_subject(subject: str) -> str:
     """Return the subject as it is sent: one line of limited length, without invisible characters."""
     return " ".join(sanitise_body(subject).split())[:200]
+
+
+def fit_subject(template: str, *parts: object) -> str:
+    """Fill the template's `{}` fields, shortening the longest parts until the subject fits `MAX_SUBJECT_LENGTH`."""
+    texts = [sanitise_subject(str(part)) for part in parts]
+    for width in range(MAX_SUBJECT_LENGTH, 0, -1):
+        subject = template.format(*(text if len(text) <= width else f"{text[: width - 1]}…" for text in texts))
+        if len(subject) <= MAX_SUBJECT_LENGTH:
+            break
+    return subject
 
 
 def list_scope_ids(scopes: Sequence[Scope]) -> list[UUID]:

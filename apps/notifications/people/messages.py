@@ -22,9 +22,9 @@ from apps.notifications.outbox import (
     NotificationFields,
     RelatedObjects,
     enqueue,
+    fit_subject,
     list_scope_ids,
     sanitise_body,
-    sanitise_subject,
 )
 from apps.providers.models import Connection
 
@@ -63,6 +63,7 @@ def enqueue_for_person(
     """
     if is_hidden_from(person, scopes):
         text, subject, link_url = REDACTED_TEXT, "Restricted notification", reverse("incidents:home")
+    subject = fit_subject("{}", subject)
     notification_id = new_id()
     notification_fields: NotificationFields = {
         "id": notification_id,
@@ -97,7 +98,7 @@ def enqueue_for_person(
                 **notification_fields,
                 "scope_ids": list_scope_ids(scopes),
                 "text": sanitise_body(text),
-                "subject": sanitise_subject(subject),
+                "subject": subject,
                 "next_attempt_at": database_now(),
             },
         )
