@@ -15,6 +15,8 @@ TASKS_WITHOUT_ITEMS = {"delete old chat submissions", "delete unconfirmed subscr
 DELEGATES = {
     "anchor_audit_logs": "writer.write_due_anchors",
     "announce_runs": "_announce_unhandled",
+    "deliver_due": "delivery.deliver",
+    "deliver_pages": "delivery.deliver",
     "deliver_anchors": "webhooks.deliver_pending",
     "probe_due_environments": "_probe_environments",
     "run_due_probes": "_start_due_rounds",
