@@ -22,6 +22,7 @@ from django.test import TransactionTestCase, client
 from django.test.client import store_rendered_templates
 
 from apps.approvals.requests.handlers import register_decision_handlers
+from apps.core import leases
 from apps.core.discovery import discover
 from apps.core.task_isolation import start_thread
 from apps.notifications import delivery
@@ -162,6 +163,7 @@ def deliveries_in_test_transaction(monkeypatch: pytest.MonkeyPatch) -> None:
         return future
 
     monkeypatch.setattr(delivery, "start_thread", start)
+    monkeypatch.setattr(leases, "start_thread", start)
 
 
 @pytest.fixture

@@ -11,8 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import NamedTuple
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 from django.db import transaction
 from django.db.models import Exists, F, Q, QuerySet
@@ -23,10 +22,11 @@ from apps.chat import events, live_messages
 from apps.chat.models import IncidentChannel, LiveMessageKind
 from apps.chat.threads import enqueue_in_thread
 from apps.core.clock import database_now
+from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_queue
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
+from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
@@ -42,7 +42,7 @@ from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Obser
 
 LEASE_DURATION = timedelta(seconds=90)
 TIMEOUT_SECONDS = 10.0
-BACKOFF_SECONDS = (2, 5, 15, 30, 60)
+BACKOFF = Backoff(2, 5, 15, 30, 60)
 MAX_ATTEMPTS = 8
 MAX_NAME_CONFLICTS = 4
 MAX_BASE_NAME_LENGTH = 60
@@ -95,16 +95,16 @@ def get_due_channels() -> QuerySet[IncidentChannel]:
 @periodic_task("create incident channels", interval_seconds=2, due=[get_due_channels])
 def create_due_channels() -> int:
     """Make one attempt for each channel that is due. Return the number of attempts. Idempotent."""
-    return sum(process_queue(get_due_channels().order_by("next_attempt_at"), _create_channel, lease=LEASE_DURATION))
-
-
-def _create_channel(channel_id: UUID) -> bool:
-    """Attempt to create the channel. Return False if it is no longer due or another worker has it."""
-    claim = _claim(channel_id)
-    if claim is None:
-        return False
-    _attempt_creation(claim.channel, claim.may_exist)
-    return True
+    attempts = process_per_destination(
+        get_due_channels(),
+        "next_attempt_at",
+        LEASE_DURATION,
+        _create_channel,
+        destination="connection",
+        attempts=F("attempts") + 1,
+        may_exist=True,  # saved before the request, in case this worker dies after sending it
+    )
+    return len(attempts)
 
 
 def route_notification(notification: Notification, mentions: Sequence[str], attempt: AttemptContext) -> bool:
@@ -167,40 +167,16 @@ def _move(notification: Notification, channel: str, attempt: AttemptContext) -> 
     return True
 
 
-class ChannelClaim(NamedTuple):
-    """A leased channel, and whether an earlier request may already have created it."""
-
-    channel: IncidentChannel
-    may_exist: bool
-
-
-@transaction.atomic
-def _claim(channel_id: UUID) -> ChannelClaim | None:
-    """Lease the task of creating this channel. Return None if it is no longer due or another worker has locked it."""
-    now = database_now()
-    due = get_due_channels().select_for_update(skip_locked=True, of=("self",))
-    channel = due.select_related("connection", "incident").filter(pk=channel_id).first()
-    if channel is None:
-        return None
-    claim = ChannelClaim(channel, may_exist=channel.may_exist)  # whether an earlier attempt may have created it
-    channel.may_exist = True  # saved before the request, in case this worker dies after sending it
-    channel.attempts += 1
-    channel.next_attempt_at = now + LEASE_DURATION
-    channel.save(update_fields=["may_exist", "attempts", "next_attempt_at"])
-    return claim
-
-
-def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
-    """Create the incident's chat channel, invite the incident commander and save the result.
-
-    `may_exist` means that an earlier request got no response, so it may already have created the channel.
-    """
+@BULKHEAD.activate()
+def _create_channel(lease: Lease[IncidentChannel]) -> None:
+    """Create the incident's chat channel, invite the incident commander and save the result."""
+    channel = lease.row  # as before the claim: `may_exist` means that an earlier request got no response
     provider = get_chat_provider(channel.connection)
     assert isinstance(provider, SupportsChannels)
     try:
         config = credentials.load_config(channel.connection)
     except (DecryptionError, EncryptionKeysError) as error:
-        _save_failure(channel, Outcome(OutcomeKind.NOT_SENT, str(error)), may_exist)
+        _save_failure(lease, Outcome(OutcomeKind.NOT_SENT, str(error)))
         return
     attempt = AttemptContext(
         idempotency_key=str(channel.pk),
@@ -210,19 +186,19 @@ def _attempt_creation(channel: IncidentChannel, may_exist: bool) -> None:
         deadline_seconds=TIMEOUT_SECONDS,
     )
     outcome = provider.create_channel(config, channel.name, attempt)
-    if may_exist and outcome.evidence.get("error") == NAME_TAKEN:
+    if channel.may_exist and outcome.evidence.get("error") == NAME_TAKEN:
         # Our own earlier request may have taken the name, which counts as success.
         outcome = _reconcile(provider, config, channel, outcome)
     if outcome.kind is not OutcomeKind.SUCCEEDED:
-        _save_failure(channel, outcome, may_exist)
+        _save_failure(lease, outcome)
         return
     external_id = str(outcome.evidence.get("channel") or "")
     if not external_id:
-        _save_failure(channel, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."), may_exist)
+        _save_failure(lease, Outcome(OutcomeKind.AMBIGUOUS, "The response had no channel ID."))
         return
 
     note = _invite_commander(provider, config, channel, external_id, attempt)
-    _save_success(channel, external_id, provider.get_channel_url(config, external_id), note)
+    _save_success(lease, external_id, provider.get_channel_url(config, external_id), note)
 
 
 def _invite_commander(
@@ -257,21 +233,16 @@ def _reconcile(
     return Outcome(OutcomeKind.AMBIGUOUS, observation.summary)
 
 
-def _get_claim(channel: IncidentChannel) -> QuerySet[IncidentChannel]:
-    """Match the row only while the lease is held. Every claim increments `attempts`, the fencing token."""
-    return IncidentChannel.objects.filter(pk=channel.pk, attempts=channel.attempts)
-
-
 @transaction.atomic
-def _save_success(channel: IncidentChannel, reference: str, url: str, note: str) -> None:
+def _save_success(lease: Lease[IncidentChannel], reference: str, url: str, note: str) -> None:
     """Store the created channel, record it on the timeline and queue its first message.
 
     `reference` is the provider's ID for the channel. `note` is appended to the timeline entry.
     """
-    updated_count = _get_claim(channel).update(reference=reference, url=url, next_attempt_at=None)
-    if not updated_count:  # the lease was lost
+    if not lease.held.update(reference=reference, url=url, next_attempt_at=None):
         return
 
+    channel = lease.row
     incident = channel.incident
     connection = channel.connection
     event_suffix = ""
@@ -294,32 +265,22 @@ def _save_success(channel: IncidentChannel, reference: str, url: str, note: str)
 
 
 @transaction.atomic
-def _save_failure(channel: IncidentChannel, outcome: Outcome, may_exist: bool) -> None:
-    """Handle a failure to create the channel: try another name, schedule a retry, or give up and record why.
-
-    `may_exist` means that one of our requests may have created the channel without confirmation.
-    """
-    leased_row = _get_claim(channel)  # a queryset that is empty once the lease is lost
+def _save_failure(lease: Lease[IncidentChannel], outcome: Outcome) -> None:
+    """Handle a failure to create the channel: try another name, schedule a retry, or give up and record why."""
+    channel = lease.row
+    attempts = channel.attempts + 1
     now = database_now()
     is_name_taken = outcome.evidence.get("error") == NAME_TAKEN
     if is_name_taken and channel.name_conflicts < MAX_NAME_CONFLICTS:
         # The channel's name is derived from `name_conflicts`, so the next attempt uses a new one.
-        leased_row.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
+        lease.held.update(name_conflicts=channel.name_conflicts + 1, may_exist=False, next_attempt_at=now)
         return
 
-    if is_name_taken:  # no alternative names are left, and this one belongs to someone else's channel
-        may_exist = False
-    elif outcome.kind is OutcomeKind.AMBIGUOUS:  # this request may have created it
-        may_exist = True
-
-    should_retry = outcome.kind is not OutcomeKind.REJECTED and channel.attempts < MAX_ATTEMPTS
-    if should_retry:
-        backoff_index = min(channel.attempts, len(BACKOFF_SECONDS)) - 1
-        delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
-        leased_row.update(may_exist=may_exist, next_attempt_at=now + timedelta(seconds=delay_seconds))
-        return
-
-    updated_count = leased_row.update(may_exist=may_exist, next_attempt_at=None)
-    if updated_count:
+    # A taken name belongs to someone else's channel. Otherwise an unanswered request may have created ours.
+    may_exist = not is_name_taken and (channel.may_exist or outcome.kind is OutcomeKind.AMBIGUOUS)
+    if outcome.kind is not OutcomeKind.REJECTED and attempts < MAX_ATTEMPTS:
+        delay = BACKOFF.get_delay(attempts, outcome.retry_after_seconds)
+        lease.held.update(may_exist=may_exist, next_attempt_at=now + delay)
+    elif lease.held.update(may_exist=may_exist, next_attempt_at=None):
         details = {"channel": channel.name, "connection": channel.connection.name, "reason": outcome.message}
         record_event(events.CHAT_CHANNEL_FAILED, channel, details, by=SYSTEM, incident=channel.incident)

@@ -14,8 +14,7 @@ from typing import NamedTuple
 from uuid import UUID, uuid4
 
 from django.conf import settings
-from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Case, Q, QuerySet, When
 from django.db.models.functions import Now
 
 from apps.accounts.visibility import FULL_VISIBILITY
@@ -29,11 +28,12 @@ from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
+from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.incidents.scope import describe_environments, for_viewer, get_environment_ids
 from apps.incidents.states import IncidentState
+from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.people.chat_accounts import get_mention_handles
@@ -52,20 +52,9 @@ from rollback_portal.sdk.capabilities.chat import Button, Message
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 LEASE_DURATION = timedelta(seconds=60)
-
-
 RECHECK_INTERVAL = timedelta(seconds=30)  # fallback for when no event triggers a check
-
-
 TIMEOUT_SECONDS = 10.0
-
-
-BATCH_SIZE = 10
-
-
-BACKOFF_SECONDS = (2, 5, 15, 60, 120, 300)
-
-
+BACKOFF = Backoff(2, 5, 15, 60, 120, 300)
 MAX_FAILURES = 20
 
 
@@ -99,7 +88,10 @@ def get_due_messages() -> QuerySet[LiveMessage]:
 @periodic_task("update live chat messages", interval_seconds=2, due=[get_due_messages])
 def refresh_due() -> int:
     """Edit every due message that is out of date, and return how many were edited. Idempotent."""
-    return sum(process_each(_claim_due(), _refresh_message, lease=LEASE_DURATION))
+    edited = process_per_destination(
+        get_due_messages(), "next_check_at", LEASE_DURATION, _refresh_message, destination="notification__connection"
+    )
+    return sum(edited)
 
 
 def compute_fingerprint(message: Message) -> str:
@@ -113,40 +105,28 @@ def record_posted_content(notification: Notification, message: Message) -> None:
     live_notices.update(content_hash=compute_fingerprint(message), next_check_at=database_now() + RECHECK_INTERVAL)
 
 
-def _claim_due() -> QuerySet[LiveMessage]:
-    """Lease a batch of due messages: move `next_check_at` to the lease expiry, so that other workers skip them."""
-    lease_expires_at = database_now() + LEASE_DURATION
-    with transaction.atomic():
-        due = get_due_messages().select_for_update(skip_locked=True, of=("self",))
-        claimed_ids = list(due.order_by("next_check_at").values_list("pk", flat=True)[:BATCH_SIZE])
-        claimed = LiveMessage.objects.filter(pk__in=claimed_ids)
-        claimed.update(next_check_at=lease_expires_at)
-    still_claimed = claimed.filter(next_check_at=lease_expires_at)  # a new event may have rescheduled some
-    return still_claimed.select_related("notification__connection")
-
-
-def _refresh_message(live_message: LiveMessage) -> bool:
+@BULKHEAD.activate()
+def _refresh_message(lease: Lease[LiveMessage]) -> bool:
     """Edit the message if it is out of date and schedule the next check or retry. Return True if it was edited."""
+    live_message = lease.row
     message, is_final = build_card(live_message.notification, live_message.kind)
     fingerprint = compute_fingerprint(message)
     if fingerprint == live_message.content_hash:
         next_check_at = None if is_final else database_now() + RECHECK_INTERVAL
-        _save_result(live_message, next_check_at=next_check_at)
+        _save_result(lease, next_check_at=next_check_at)
         return False
 
     outcome = _edit_message(live_message, message)
     now = database_now()
     if outcome.kind is OutcomeKind.SUCCEEDED:
         next_check_at = None if is_final else now + RECHECK_INTERVAL
-        _save_result(live_message, content_hash=fingerprint, failures=0, next_check_at=next_check_at)
+        _save_result(lease, content_hash=fingerprint, failures=0, next_check_at=next_check_at)
         return True
 
     retry_at = None
     if outcome.kind is not OutcomeKind.REJECTED and live_message.failures < MAX_FAILURES:
-        backoff_index = min(live_message.failures, len(BACKOFF_SECONDS) - 1)
-        delay_seconds = max(BACKOFF_SECONDS[backoff_index], outcome.retry_after_seconds or 0)
-        retry_at = now + timedelta(seconds=delay_seconds)
-    _save_result(live_message, failures=live_message.failures + 1, next_check_at=retry_at)
+        retry_at = now + BACKOFF.get_delay(live_message.failures + 1, outcome.retry_after_seconds)
+    _save_result(lease, failures=live_message.failures + 1, next_check_at=retry_at)
     return False
 
 
@@ -171,16 +151,17 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
     return provider.update_message(config, notification.external_reference, addressed_message, attempt)
 
 
-def _save_result(live_message: LiveMessage, **fields: str | int | datetime | None) -> None:
+def _save_result(lease: Lease[LiveMessage], **fields: str | int | datetime | None) -> None:
     """Save the result of editing a chat message, unless another worker or a new event has rescheduled it.
 
     In that case the edit may already be out of date, so force another refresh.
     """
-    queryset = LiveMessage.objects.filter(pk=live_message.pk)
-    # `next_check_at` is the lease expiry, which identifies the claim.
-    updated_count = queryset.filter(next_check_at=live_message.next_check_at).update(**fields)
-    if not updated_count:
-        queryset.update(content_hash="", next_check_at=database_now())  # an empty hash matches no content
+    if lease.held.update(**fields):
+        return
+    # This also revokes any other worker's lease. Without a delay, two workers would keep revoking each other's.
+    next_check_at = Case(When(next_check_at__lte=Now(), then="next_check_at"), default=Now() + BACKOFF.get_delay(1))
+    # An empty hash matches no content.
+    LiveMessage.objects.filter(pk=lease.row.pk).update(content_hash="", next_check_at=next_check_at)
 
 
 TITLE_BY_STATE = {

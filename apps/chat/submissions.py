@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 from datetime import timedelta
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 from django.db import transaction
 from django.db.models import QuerySet
@@ -31,8 +31,8 @@ from apps.chat.command_context import build_link_button, get_submitted_incident
 from apps.chat.models import ChatSubmission
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.leases import Lease, process_due
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_queue
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import enqueue
 from apps.providers.connections import credentials
@@ -119,16 +119,15 @@ def get_due_submissions() -> QuerySet[ChatSubmission]:
 @periodic_task("plan proposals from chat", interval_seconds=2, due=[get_due_submissions])
 def plan_due_proposals() -> int:
     """Plan and propose the submitted rollbacks, and report each result to its user. Return how many. Idempotent."""
-    return sum(process_queue(get_due_submissions().order_by("created_at"), _plan_and_report, lease=LEASE_DURATION))
+    due = get_due_submissions().select_related("connection", "person__user", "person__organisation")
+    return sum(process_due(due.order_by("created_at"), "next_attempt_at", LEASE_DURATION, _plan_and_report))
 
 
-def _plan_and_report(submission_id: UUID) -> bool:
-    """Plan a rollback submitted from chat and show the result there. Return False if another worker has it."""
-    stored = _claim(submission_id)
-    if stored is None:
-        return False
+def _plan_and_report(lease: Lease[ChatSubmission]) -> bool:
+    """Plan a rollback submitted from chat and show the result there. Return False if another worker took over."""
+    stored = lease.row
     with timezone.override(get_person_time_zone(stored.person)):
-        dialog = _plan_proposal(stored)
+        dialog = _plan_proposal(lease)
     if dialog is None:
         return False
     _update_dialog(stored, dialog)
@@ -142,44 +141,23 @@ def delete_expired() -> int:
     return deleted_count
 
 
-@transaction.atomic
-def _claim(submission_id: UUID) -> ChatSubmission | None:
-    """Lease a submission to this worker, or return None if it is locked or no longer due.
-
-    `next_attempt_at` becomes the lease expiry. Later writes compare it to detect that another worker has taken over.
-    """
-    now = database_now()
-    due = get_due_submissions().select_for_update(skip_locked=True, of=("self",))
-    stored = due.select_related("connection", "person__user", "person__organisation").filter(pk=submission_id).first()
-    if stored:
-        stored.next_attempt_at = now + LEASE_DURATION
-        stored.save(update_fields=["next_attempt_at"])
-    return stored
-
-
-def _plan_proposal(stored: ChatSubmission) -> Dialog | None:
+def _plan_proposal(lease: Lease[ChatSubmission]) -> Dialog | None:
     """Create the proposal, and return the dialog that reports the result, or None if another worker took over."""
+    stored = lease.row
     submission = FormSubmission(stored.dialog_id, proposal_form.PROPOSAL_FORM, **stored.pending)
     try:
         if database_now() - stored.created_at > MAX_PLANNING_AGE:
             raise ApplicationError("Planning timed out. Try again, or propose the rollback in the portal.")
         proposal_input, draft = proposal_form.prepare_proposal(stored.person, submission)
-        return _save_proposal(stored, proposal_input, draft)
+        return _save_proposal(lease, proposal_input, draft)
     except ApplicationError as error:
-        return _report_planning_error(stored, submission, error)
-
-
-def _get_claim(stored: ChatSubmission) -> QuerySet[ChatSubmission]:
-    """Match the row only while the lease is held. The lease expiry identifies the claim."""
-    return ChatSubmission.objects.filter(pk=stored.pk, next_attempt_at=stored.next_attempt_at)
+        return _report_planning_error(lease, submission, error)
 
 
 @transaction.atomic
-def _save_proposal(stored: ChatSubmission, proposal_input: ProposalInput, draft: PlanDraft) -> Message | None:
+def _save_proposal(lease: Lease[ChatSubmission], proposal_input: ProposalInput, draft: PlanDraft) -> Message | None:
     """Propose the planned rollback and notify the user. Return the confirmation, or None if the lease was lost."""
-    # Mark the submission as processed. The row matches only while this worker holds its lease.
-    updated_count = _get_claim(stored).update(next_attempt_at=None, pending={})
-    if not updated_count:
+    if not lease.held.update(next_attempt_at=None, pending={}):
         return None
     rollback = proposals.propose_deduplicated(proposal_input, draft)
 
@@ -187,23 +165,22 @@ def _save_proposal(stored: ChatSubmission, proposal_input: ProposalInput, draft:
     text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"
     result = Message(text, title="Rollback proposed", buttons=(button,))
     result = _ask_for_confirmation(rollback.approval_request, result)
-    ChatSubmission.objects.filter(pk=stored.pk).update(result=_serialize_result(result))
-    _send_direct_message(stored, f"{result.text}\n{button.url}")
+    ChatSubmission.objects.filter(pk=lease.row.pk).update(result=_serialize_result(result))
+    _send_direct_message(lease.row, f"{result.text}\n{button.url}")
     return result
 
 
 def _report_planning_error(
-    stored: ChatSubmission, submission: FormSubmission, error: ApplicationError
+    lease: Lease[ChatSubmission], submission: FormSubmission, error: ApplicationError
 ) -> Dialog | None:
     """Tell the user that planning failed and return the form to show again, or None if another worker took over."""
     notice = f"The rollback was not proposed. {error.message}"
-    dialog = _rebuild_form(stored.person, submission, notice)
+    dialog = _rebuild_form(lease.row.person, submission, notice)
     with transaction.atomic():
-        # The row matches only while this worker holds its lease. Deleting it lets the user submit the dialog again.
-        deleted_count, _ = _get_claim(stored).delete()
+        deleted_count, _ = lease.held.delete()  # lets the user submit the dialog again
         if not deleted_count:
             return None
-        _send_direct_message(stored, "\n".join([notice, *_list_entered_values(dialog)]))
+        _send_direct_message(lease.row, "\n".join([notice, *_list_entered_values(dialog)]))
     return dialog
 
 

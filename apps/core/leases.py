@@ -6,16 +6,26 @@ time is also the fencing token, because every claim sets a new one. Runs have th
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
+from concurrent.futures import Future
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Generic, TypeVar
+from functools import partial, wraps
+from itertools import chain
+from operator import attrgetter
+from typing import Generic, NamedTuple, TypeVar
+from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Model, QuerySet
+from django.db.models import F, Model, QuerySet
 
 from apps.core.clock import database_now
+from apps.core.task_isolation import get_result, process_concurrently, process_each, process_queue, start_thread
+
+MAX_CONCURRENT_DESTINATIONS = 16  # per task and worker
 
 Row = TypeVar("Row", bound=Model)
+Result = TypeVar("Result")
 
 
 class Backoff:
@@ -47,6 +57,10 @@ class Lease(Generic[Row]):
         """The row, unless it has been claimed again or rescheduled. Store the result through this."""
         return type(self.row)._default_manager.filter(pk=self.row.pk, **{self.field: self.expires_at})
 
+    def lock(self) -> Row | None:
+        """Lock and reload the row, or return None if the lease is lost."""
+        return self.held.select_for_update().first()
+
     def renew(self) -> bool:
         """Extend the lease, or return False if it is lost."""
         expires_at = database_now() + self.duration
@@ -75,3 +89,60 @@ def claim_many(
 def claim(due: QuerySet[Row], field: str, duration: timedelta, **changes: object) -> Lease[Row] | None:
     """Lease the first available row of `due`, as `claim_many` does."""
     return next(iter(claim_many(due, field, duration, limit=1, **changes)), None)
+
+
+def process_due(
+    due: QuerySet[Row],
+    field: str,
+    duration: timedelta,
+    handler: Callable[[Lease[Row]], Result],
+    *,
+    limit: int | None = None,
+) -> list[Result]:
+    """Lease the rows of `due` one at a time and call `handler` with each. Return the results of successful calls."""
+
+    @wraps(handler)  # failures are reported under the handler's name
+    def claim_and_handle(row_id: UUID) -> list[Result]:
+        lease = claim(due.filter(pk=row_id), field, duration)
+        return [handler(lease)] if lease else []
+
+    return list(chain.from_iterable(process_queue(due, claim_and_handle, lease=duration, limit=limit)))
+
+
+class QueueHead(NamedTuple):
+    """The longest overdue row of a destination."""
+
+    due_at: datetime
+    row_id: UUID
+    destination_id: UUID
+
+
+def process_per_destination(
+    due: QuerySet[Row],
+    field: str,
+    duration: timedelta,
+    handler: Callable[[Lease[Row]], Result],
+    *,
+    destination: str,
+    **changes: object,
+) -> list[Result]:
+    """Like `process_due`, but in one thread per value of the `destination` lookup, so that a hung one delays no other.
+
+    `handler` must release its database connection before an outside call.
+    """
+    rows = due.annotate(destination_id=F(destination)).order_by("destination_id", field).distinct("destination_id")
+    get_row_id = attrgetter("row_id")
+
+    def start_calls(in_flight: Collection[QueueHead]) -> dict[Future[Result], QueueHead]:
+        started = {}
+
+        def start_call(head: QueueHead) -> None:
+            if lease := claim(due.filter(pk=head.row_id), field, duration, **changes):
+                started[start_thread(partial(handler, lease), name=due.model.__name__)] = head
+
+        idle = rows.exclude(destination_id__in=[head.destination_id for head in in_flight])
+        heads = sorted(map(QueueHead._make, idle.values_list(field, "pk", "destination_id")))
+        process_each(heads, start_call, key=get_row_id, limit=MAX_CONCURRENT_DESTINATIONS - len(in_flight))
+        return started
+
+    return process_concurrently(start_calls, get_result, key=get_row_id, lease=duration)

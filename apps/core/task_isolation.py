@@ -237,6 +237,7 @@ def process_concurrently(
     *,
     key: Callable[[Item], object],
     lease: timedelta,
+    poll_seconds: float = POLL_SECONDS,
 ) -> list[Saved]:
     """Make outside calls in threads, so that a slow one delays no other, until none is due or in flight.
 
@@ -255,10 +256,15 @@ def process_concurrently(
             return saved
         if not db.connection.in_atomic_block:
             db.connection.close()  # returns it to the pool while this thread waits
-        finished = wait(in_flight, POLL_SECONDS, FIRST_COMPLETED).done
+        finished = wait(in_flight, poll_seconds, FIRST_COMPLETED).done
         saved += process_each(finished, finish_call, key=lambda future: key(in_flight[future]), lease=lease)
         while finished:  # forget these calls, even if their results could not be saved
             del in_flight[finished.pop()]
+
+
+def get_result(item: object, result: Result) -> Result:
+    """The `save` of `process_concurrently` for calls that store their own results."""
+    return result
 
 
 def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -> list[Item]:

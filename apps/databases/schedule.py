@@ -7,11 +7,13 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Count, Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 from django.utils import timezone
 
+from apps.core import leases
 from apps.core.clock import database_now
+from apps.core.leases import Lease
 from apps.core.task_isolation import process_each
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings
@@ -153,23 +155,18 @@ def queue_changed() -> None:
 
 
 @transaction.atomic
-def claim(source_id: UUID) -> SchemaSource | None:
+def claim(source_id: UUID) -> Lease[SchemaSource] | None:
     """Lease a database whose schema is due to be read. If this worker dies, it is due again when the lease expires."""
-    source = get_due_sources().select_for_update(no_key=True, skip_locked=True).filter(pk=source_id).first()
-    if source:
-        source.claimed_until = source.next_read_at = database_now() + LEASE_DURATION
-        source.save(update_fields=["claimed_until", "next_read_at"])
-    return source
+    if lease := leases.claim(get_due_sources().filter(pk=source_id), "claimed_until", LEASE_DURATION):
+        lease.held.update(next_read_at=lease.expires_at)
+    return lease
 
 
-def release(source: SchemaSource, *, delay: timedelta, **fields: object) -> bool:
+def release(lease: Lease[SchemaSource], *, delay: timedelta, **fields: object) -> bool:
     """End the lease, store `fields` and schedule the next read. Return False if another worker has taken over."""
-    leased = SchemaSource.objects.filter(pk=source.pk, claimed_until=source.claimed_until)
     # `claim` set `next_read_at` to the lease's expiry. If they now differ, a new read was requested and must stay due.
-    without_new_request = leased.filter(next_read_at=F("claimed_until"))
-    without_new_request.update(next_read_at=Now() + delay)
-    released_count = leased.update(claimed_until=None, **fields)
-    return released_count == 1
+    lease.held.filter(next_read_at=lease.expires_at).update(next_read_at=Now() + delay)
+    return lease.held.update(claimed_until=None, **fields) == 1
 
 
 def _queue(connection: Connection) -> None:

@@ -18,6 +18,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection import trigger_response
@@ -57,15 +58,19 @@ def poll_watch(watch_id: UUID) -> bool:
 
     Return whether the watch was polled, whatever the result. It is skipped if it is not due or another worker has it.
     """
-    watch = _claim(watch_id)
-    if watch is None:
+    due = get_due_watches().select_related(
+        "environment__service", "environment__live", "environment__organisation", "playbook__published", "person"
+    )
+    lease = claim(due.filter(pk=watch_id), "next_check_at", CLAIM_DURATION)
+    if lease is None:
         return False
+    watch = lease.row
     readings = {}
     for trigger in list_triggers(watch):
         readings[get_trigger_key(trigger)] = (trigger, _read_trigger(watch, trigger))
     # The live release failing its verification also starts a rollback, if a pre-approval covers that.
     failed_verification = trigger_response.find_pre_approved_failure(watch)
-    states = _store_readings(watch, readings, has_failed_verification=failed_verification is not None)
+    states = _store_readings(lease, readings, has_failed_verification=failed_verification is not None)
     if states is None:  # the claim was lost, or monitoring has ended
         return True
 
@@ -104,22 +109,8 @@ def _read_trigger(watch: Watch, trigger: Trigger) -> MetricReading:
 
 
 @transaction.atomic
-def _claim(watch_id: UUID) -> Watch | None:
-    """Claim a due watch by moving its next check to the lease expiry. Return None if it is not due or is locked."""
-    now = database_now()
-    rows = Watch.objects.select_for_update(skip_locked=True, of=("self",))
-    watch = rows.filter(pk=watch_id, ended_at=None, next_check_at__lte=now).first()
-    if watch is None:
-        return None
-    watch.next_check_at = now + CLAIM_DURATION
-    watch.save(update_fields=["next_check_at"])
-    watches = Watch.objects.select_related("environment__service", "environment__live", "environment__organisation")
-    return watches.select_related("playbook__published", "person").get(pk=watch_id)
-
-
-@transaction.atomic
 def _store_readings(
-    claimed_watch: Watch,
+    lease: Lease[Watch],
     readings: Mapping[str, tuple[Trigger, MetricReading]],
     *,
     has_failed_verification: bool = False,
@@ -128,9 +119,8 @@ def _store_readings(
 
     Store nothing and return None if another worker has taken over the poll, or monitoring has ended.
     """
-    watch = Watch.objects.select_for_update().get(pk=claimed_watch.pk)
-    is_claim_lost = watch.next_check_at != claimed_watch.next_check_at  # each claim sets its own `next_check_at`
-    if is_claim_lost or watch.ended_at or watch.environment.archived_at:
+    watch = lease.lock()
+    if watch is None or watch.ended_at or watch.environment.archived_at:
         return None
 
     now = database_now()

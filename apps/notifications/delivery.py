@@ -111,9 +111,9 @@ def cancel_pending_notifications(person: Person, reason: str) -> None:
     notifications.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
+@BULKHEAD.activate()
 def _send(lease: Lease[Notification], policy: DeliveryPolicy) -> AttemptResult:
     """Make one attempt. Any error but a database outage becomes an outcome, so that the attempts come to an end."""
-    token = http_client.current_bulkhead.set(BULKHEAD)
     try:
         method = policy.get_send_method(lease.row)
         return AttemptResult(_send_once(lease, method, policy), method)
@@ -126,8 +126,6 @@ def _send(lease: Lease[Notification], policy: DeliveryPolicy) -> AttemptResult:
         return AttemptResult(
             Outcome(OutcomeKind.AMBIGUOUS, f"Unexpected {type(error).__name__}. See the worker's log.")
         )
-    finally:
-        http_client.current_bulkhead.reset(token)
 
 
 def _send_once(lease: Lease[Notification], method: SendMethod, policy: DeliveryPolicy) -> Outcome:

@@ -8,7 +8,8 @@ an upgrade or an outage costs little.
 from __future__ import annotations
 
 import time
-from concurrent.futures import FIRST_COMPLETED, Future, wait
+from collections.abc import Collection
+from concurrent.futures import Future
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import IntEnum
@@ -21,15 +22,15 @@ from django.db.models import Case, CharField, Exists, OuterRef, Q, QuerySet, Sub
 from django.db.models.functions import Coalesce, Now
 
 from apps.core.clock import database_now
+from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each, start_thread
+from apps.core.task_isolation import get_result, process_concurrently, start_thread
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.readiness import checking, rate_limits
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rate_limits import POLLS_PER_CHECK, HostingAccount
 from apps.releases.tracking.poll_schedule import get_min_interval
 from apps.rollbacks.models import Rollback
-from apps.timeline.isolation.row_security import release_connection
 
 LEASE = timedelta(minutes=3)
 MAX_CONCURRENT_CHECKS = 4  # each holds a database connection
@@ -73,14 +74,6 @@ class TurnOrder(NamedTuple):
     account_turn: int
 
 
-@dataclass(frozen=True)
-class StartedCheck:
-    """A check that has been handed to a thread."""
-
-    check: DueCheck
-    future: Future[None]
-
-
 def get_due_rows() -> QuerySet[EnvironmentReadiness]:
     """Return the readiness rows that are due, not leased and not throttled.
 
@@ -100,14 +93,13 @@ def get_due_rows() -> QuerySet[EnvironmentReadiness]:
 def run_due_checks() -> int:
     """Run checks until none is running or may start, and return how many were started."""
     dispatcher = Dispatcher()
-    while True:
-        has_started = dispatcher.start_next()
-        if not has_started and not dispatcher.running:
-            break
-        dispatcher.pause(has_just_started=has_started)
-        finished = dispatcher.pop_finished()
-        # Re-raise each thread's exception, so that `process_each` reports it without stopping the loop.
-        process_each(finished, _raise_if_failed, key=lambda run: run.check.environment_id, lease=LEASE)
+    process_concurrently(
+        dispatcher.start_checks,
+        get_result,
+        key=lambda check: check.environment_id,
+        lease=LEASE,
+        poll_seconds=QUEUE_POLL_SECONDS,
+    )
     return dispatcher.started_count
 
 
@@ -115,35 +107,25 @@ class Dispatcher:
     """Chooses and starts the checks of one pass."""
 
     def __init__(self) -> None:
-        self.running: list[StartedCheck] = []
+        self.running: list[DueCheck] = []
         self.started_count = 0
         self.next_routine_at = 0.0  # in `time.monotonic()` seconds
         # The value of `started_count` when each last started a check. The lowest goes first, for fairness.
         self.last_turn_by_organisation: dict[UUID, int] = {}
         self.last_turn_by_account: dict[HostingAccount, int] = {}
 
-    def start_next(self) -> bool:
-        """Start the most pressing check that can be claimed, and return whether there was one."""
-        candidates = [check for check in self._list_candidates() if self._has_capacity(check)]
-        for check in sorted(candidates, key=self._get_priority):
-            has_started = self._try_start(check)
-            if has_started:
-                return True
-        return False
-
-    def pause(self, *, has_just_started: bool) -> None:
-        """Wait briefly after starting a check. Otherwise wait until a running one ends or it is time to poll again."""
-        if has_just_started:
-            time.sleep(CHECK_SPACING_SECONDS)
-        else:
-            release_connection()  # do not hold a pooled database connection while idle
-            wait([run.future for run in self.running], timeout=QUEUE_POLL_SECONDS, return_when=FIRST_COMPLETED)
-
-    def pop_finished(self) -> list[StartedCheck]:
-        """Return the checks that have ended, and free their capacity."""
-        finished = [run for run in self.running if run.future.done()]
-        self.running = [run for run in self.running if run not in finished]
-        return finished
+    def start_checks(self, in_flight: Collection[DueCheck]) -> dict[Future[None], DueCheck]:
+        """Start the most pressing checks that can be claimed, a moment apart."""
+        self.running = list(in_flight)
+        started = {}
+        while True:
+            for check in sorted(filter(self._has_capacity, self._list_candidates()), key=self._get_priority):
+                if future := self._try_start(check):
+                    started[future] = check
+                    time.sleep(CHECK_SPACING_SECONDS)
+                    break
+            else:
+                return started
 
     def _list_candidates(self) -> list[DueCheck]:
         """Return the next check to run for each pair of organisation and hosting provider, longest overdue first."""
@@ -160,7 +142,7 @@ class Dispatcher:
         )
 
         # Each runner or hosting connection serves one check at a time.
-        busy_keys = [run.check.exclusion_key for run in self.running]
+        busy_keys = [check.exclusion_key for check in self.running]
         rows = rows.exclude(exclusion_key__in=busy_keys)
         if time.monotonic() < self.next_routine_at:  # routine checks are spaced out
             rows = rows.exclude(priority=Priority.ROUTINE.value)
@@ -178,7 +160,7 @@ class Dispatcher:
         ]
 
     def _has_capacity(self, check: DueCheck) -> bool:
-        accounts = [run.check.account for run in self.running]
+        accounts = [other.account for other in self.running]
         organisation_ids = [account.organisation_id for account in accounts]
         return (
             organisation_ids.count(check.account.organisation_id) < MAX_CONCURRENT_CHECKS_PER_ORGANISATION
@@ -189,20 +171,19 @@ class Dispatcher:
         organisation_turn = self.last_turn_by_organisation.get(check.account.organisation_id, 0)
         return TurnOrder(check.priority, organisation_turn, self.last_turn_by_account.get(check.account, 0))
 
-    def _try_start(self, check: DueCheck) -> bool:
-        """Claim the check and run it in a thread. Return False if it cannot be claimed."""
-        lease_expires_at = _claim(check)
-        if lease_expires_at is None:
-            return False
-        future = start_thread(partial(_run, check, lease_expires_at), name="readiness")
-        self.running.append(StartedCheck(check, future))
+    def _try_start(self, check: DueCheck) -> Future[None] | None:
+        """Claim the check and run it in a thread. Return None if it cannot be claimed."""
+        lease = _claim(check)
+        if lease is None:
+            return None
+        self.running.append(check)
         self.started_count += 1
         # For fairness, the organisation and account whose last check started longest ago go first next time.
         self.last_turn_by_organisation[check.account.organisation_id] = self.started_count
         self.last_turn_by_account[check.account] = self.started_count
         if check.priority is Priority.ROUTINE:
             self.next_routine_at = time.monotonic() + ROUTINE_CHECK_SPACING_SECONDS
-        return True
+        return start_thread(partial(_run, lease), name="readiness")
 
 
 def _get_hosting_links() -> QuerySet[EnvironmentConnection]:
@@ -223,24 +204,18 @@ def _build_exclusion_key_expression() -> Coalesce:
 
 
 @transaction.atomic
-def _claim(check: DueCheck) -> datetime | None:
-    """Lease the environment's readiness row to this worker, and return when the lease expires.
-
-    Returns None if another worker has the row, it is no longer due, or the provider's request budget is used up.
-    """
-    rows = get_due_rows().filter(environment=check.environment_id).defer("results")
-    row = rows.select_for_update(of=("self",), no_key=True, skip_locked=True).first()
-    if row is None:
+def _claim(check: DueCheck) -> Lease[EnvironmentReadiness] | None:
+    """Lease the readiness row, unless it is no longer due or the provider's request budget is used up."""
+    lease = claim(get_due_rows().filter(environment=check.environment_id).defer("results"), "lease_expires_at", LEASE)
+    if lease is None:
         return None
-    is_within_budget = rate_limits.try_spend(check.account, is_urgent=row.is_urgent)
-    if not is_within_budget:
+    if not rate_limits.try_spend(check.account, is_urgent=lease.row.is_urgent):
+        lease.held.update(lease_expires_at=None)
         return None
-
-    now = database_now()
-    row.throttled_until = _advance_throttle(row.throttled_until, check.account.provider, now)
-    row.lease_expires_at = now + LEASE
-    row.save(update_fields=["throttled_until", "lease_expires_at"])
-    return row.lease_expires_at
+    lease.held.update(
+        throttled_until=_advance_throttle(lease.row.throttled_until, check.account.provider, database_now())
+    )
+    return lease
 
 
 def _advance_throttle(throttled_until: datetime | None, provider: str, now: datetime) -> datetime:
@@ -258,12 +233,7 @@ def _advance_throttle(throttled_until: datetime | None, provider: str, now: date
     return affordable_since + cost
 
 
-def _run(check: DueCheck, lease_expires_at: datetime) -> None:
+def _run(lease: Lease[EnvironmentReadiness]) -> None:
     """Run the check and release its lease. After an error the lease is kept, which delays the next attempt."""
-    checking.run_check(Environment.objects.get(pk=check.environment_id))
-    rows = EnvironmentReadiness.objects.filter(environment=check.environment_id)
-    rows.filter(lease_expires_at=lease_expires_at).update(lease_expires_at=None)
-
-
-def _raise_if_failed(run: StartedCheck) -> None:
-    run.future.result()
+    checking.run_check(Environment.objects.get(pk=lease.row.environment_id))
+    lease.held.update(lease_expires_at=None)

@@ -7,7 +7,8 @@ slow endpoints cannot exhaust its connection pool.
 from __future__ import annotations
 
 import random
-from concurrent.futures import FIRST_COMPLETED, Future, wait
+from collections.abc import Collection
+from concurrent.futures import Future
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -16,10 +17,11 @@ from uuid import UUID
 
 from django.db import transaction
 
+from apps.core import leases
 from apps.core.clock import database_now
+from apps.core.leases import Backoff, Lease
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each, start_thread
-from apps.timeline.isolation.row_security import release_connection
+from apps.core.task_isolation import process_concurrently, process_each, start_thread
 from apps.webhooks import lifecycle, outbox, sending
 from apps.webhooks.models import DisabledReason, WebhookDelivery, WebhookEndpoint
 from apps.webhooks.payloads import TEST_EVENT
@@ -27,7 +29,7 @@ from apps.webhooks.payloads import TEST_EVENT
 LEASE_DURATION = timedelta(seconds=30)  # exceeds the request timeout; the retry delay after a worker crash
 POLL_SECONDS = 1.0
 HOUR = 3600
-BACKOFF_SECONDS = (5, 30, 300, 1800, 2 * HOUR, 5 * HOUR, 10 * HOUR, 14 * HOUR, 20 * HOUR, 24 * HOUR)
+BACKOFF = Backoff(5, 30, 300, 1800, 2 * HOUR, 5 * HOUR, 10 * HOUR, 14 * HOUR, 20 * HOUR, 24 * HOUR)
 MAX_FAILING_DURATION = timedelta(days=3)
 
 
@@ -35,7 +37,7 @@ MAX_FAILING_DURATION = timedelta(days=3)
 class Claim:
     """A leased endpoint and the delivery to send to it."""
 
-    endpoint: WebhookEndpoint
+    lease: Lease[WebhookEndpoint]
     delivery: WebhookDelivery
 
 
@@ -47,59 +49,54 @@ class Claim:
 )
 def deliver_webhooks() -> int:
     """Send deliveries until none is due or in flight. Return the number of attempts."""
-    in_flight: dict[Future[sending.AttemptResult], Claim] = {}
+    attempts = process_concurrently(
+        _start_attempts,
+        save_result,
+        key=lambda claim: claim.lease.row.pk,
+        lease=LEASE_DURATION,
+        poll_seconds=POLL_SECONDS,
+    )
+    return len(attempts)
+
+
+def _start_attempts(in_flight: Collection[Claim]) -> dict[Future[sending.AttemptResult], Claim]:
+    started = {}
 
     def start_attempt(endpoint_id: UUID) -> None:
         if claim := claim_next(endpoint_id):
-            future = start_thread(partial(sending.send, claim.endpoint, claim.delivery), name="webhook")
-            in_flight[future] = claim
+            started[start_thread(partial(sending.send, claim.lease.row, claim.delivery), name="webhook")] = claim
 
-    def finish_attempt(future: Future[sending.AttemptResult]) -> None:
-        save_result(in_flight[future], future.result())
-
-    attempt_count = 0
-    while True:
-        capacity = sending.POOL.max_connections - len(in_flight)
-        process_each(outbox.get_due_endpoints().values_list("pk", flat=True), start_attempt, limit=capacity)
-        if not in_flight:
-            return attempt_count
-        release_connection()  # return the database connection to the pool while waiting
-        finished = wait(in_flight, POLL_SECONDS, FIRST_COMPLETED).done
-        process_each(finished, finish_attempt, key=lambda future: in_flight[future].endpoint.pk, lease=LEASE_DURATION)
-        attempt_count += len(finished)
-        while finished:  # forget these attempts, even if their results could not be saved
-            del in_flight[finished.pop()]
+    capacity = sending.POOL.max_connections - len(in_flight)
+    process_each(outbox.get_due_endpoints().values_list("pk", flat=True), start_attempt, limit=capacity)
+    return started
 
 
 @transaction.atomic
 def claim_next(endpoint_id: UUID) -> Claim | None:
     """Lease the endpoint for its next delivery, or disable it if its owner may no longer read the events."""
-    endpoint = outbox.get_due_endpoints().select_for_update(skip_locked=True).filter(pk=endpoint_id).first()
-    if endpoint is None:
-        return None
-    if not lifecycle.may_manage(endpoint.owner):
-        lifecycle.disable_and_notify(endpoint, DisabledReason.OWNER_LOST_ACCESS)
+    lease = leases.claim(outbox.get_due_endpoints().filter(pk=endpoint_id), "leased_until", LEASE_DURATION)
+    if lease is None:
         return None
     # New events go first, because a retry is likely to be slow again.
-    delivery = outbox.get_due_deliveries().filter(endpoint=endpoint).order_by("attempts", "created_at", "pk").first()
-    if delivery is None:
-        return None
-    endpoint.leased_until = database_now() + LEASE_DURATION
-    endpoint.save(update_fields=["leased_until"])
-    return Claim(endpoint, delivery)
+    deliveries = outbox.get_due_deliveries().filter(endpoint=endpoint_id).order_by("attempts", "created_at", "pk")
+    if not lifecycle.may_manage(lease.row.owner):
+        lifecycle.disable_and_notify(lease.row, DisabledReason.OWNER_LOST_ACCESS)
+    elif delivery := deliveries.first():
+        return Claim(lease, delivery)
+    lease.held.update(leased_until=None)
+    return None
 
 
 @transaction.atomic
 def save_result(claim: Claim, result: sending.AttemptResult) -> None:
     """Save the result and release the lease, unless the endpoint was deleted or another worker has leased it."""
-    leased = WebhookEndpoint.objects.filter(pk=claim.endpoint.pk, leased_until=claim.endpoint.leased_until)
-    endpoint = leased.select_for_update().first()
+    endpoint = claim.lease.lock()
     if endpoint is None:
         return
     now = database_now()
     attempts = claim.delivery.attempts + 1
     is_test = claim.delivery.event_type == TEST_EVENT.name
-    is_exhausted = attempts > len(BACKOFF_SECONDS)
+    is_exhausted = BACKOFF.is_exhausted(attempts)
     should_retry = result.error and not is_test and not is_exhausted
     WebhookDelivery.objects.filter(pk=claim.delivery.pk).update(
         attempts=attempts,
@@ -126,4 +123,4 @@ def save_result(claim: Claim, result: sending.AttemptResult) -> None:
 
 def _get_retry_time(attempts: int, result: sending.AttemptResult, now: datetime) -> datetime:
     jitter = random.uniform(1.0, 1.1)  # noqa: S311 # nosec B311 # spreads load, protects nothing
-    return now + timedelta(seconds=max(BACKOFF_SECONDS[attempts - 1] * jitter, result.throttle_seconds))
+    return now + max(BACKOFF.get_delay(attempts) * jitter, timedelta(seconds=result.throttle_seconds))

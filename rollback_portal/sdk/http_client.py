@@ -96,6 +96,14 @@ class Bulkhead:
     pool: Pool
     release_resources: Callable[[], None]
 
+    @contextmanager
+    def activate(self) -> Iterator[None]:
+        token = current_bulkhead.set(self)
+        try:
+            yield
+        finally:
+            current_bulkhead.reset(token)
+
 
 current_bulkhead: ContextVar[Bulkhead | None] = ContextVar("current_bulkhead", default=None)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -118,7 +119,39 @@ def find_local_imports(tree: ast.Module) -> Iterator[ast.AST]:
             yield from (node for node in ast.walk(function) if isinstance(node, ast.Import | ast.ImportFrom))
 
 
+def find_backoff_tables(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every constant that lists retry delays without `leases.Backoff`."""
+    for node in tree.body:
+        if isinstance(node, ast.Assign) and isinstance(node.value, ast.Tuple | ast.List):
+            if any(re.search("BACKOFF|RETRY_DELAYS", getattr(target, "id", "")) for target in node.targets):
+                yield node
+
+
+def find_custom_leases(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every function that skips locked rows and names a claim or a lease, instead of calling `leases.claim`."""
+    for function in list_nodes(tree):
+        if isinstance(function, ast.FunctionDef):
+            nodes = list(ast.walk(function))
+            skips_locked = any(isinstance(node, ast.keyword) and node.arg == "skip_locked" for node in nodes)
+            names = [function.name, *(node.id for node in nodes if isinstance(node, ast.Name))]
+            if skips_locked and any(re.search("(^|_)(claim|lease)", name.lower()) for name in names):
+                yield function
+
+
 RESTRICTIONS = [
+    pytest.param(
+        find_backoff_tables,
+        {"rollback_portal/client/api_client.py": "the command-line client, which needs only the standard library"},
+        id="backoff tables",
+    ),
+    pytest.param(
+        find_custom_leases,
+        {
+            "apps/core/leases.py": "claim_many()",
+            "apps/checks/probe.py": "advances a fixed-rate schedule; rounds are only appended, so they need no fence",
+        },
+        id="custom leases",
+    ),
     pytest.param(
         find_state_assignments,
         STATE_TRANSITION_MODULES,

@@ -108,10 +108,10 @@ def test_bug_in_an_adapter_is_logged_and_marks_the_read_as_failed(shop, monkeypa
 def test_request_during_a_read_causes_another(shop):
     shop.release("v1")
     schedule.request_read(shop.environment)
-    source = schedule.claim(SchemaSource.objects.get().pk)
+    lease = schedule.claim(SchemaSource.objects.get().pk)
     schedule.request_read(shop.environment)
-    assert schedule.claim(source.pk) is None
-    assert schedule.release(source, delay=timedelta(hours=6))
+    assert schedule.claim(lease.row.pk) is None
+    assert schedule.release(lease, delay=timedelta(hours=6))
     assert has_work()
 
 

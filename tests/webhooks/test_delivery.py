@@ -152,7 +152,7 @@ def test_exhausted_delivery_disables_only_after_three_days_of_failures(receiver,
     assert sum(retry_now() for _ in range(12)) == 11
     assert WebhookDelivery.objects.get().state == "failed"
     assert receiver.endpoint.state == state
-    assert timedelta(seconds=sum(worker.BACKOFF_SECONDS)) > worker.MAX_FAILING_DURATION
+    assert timedelta(seconds=sum(worker.BACKOFF.seconds)) > worker.MAX_FAILING_DURATION
 
 
 def test_redirect_is_not_followed(receiver, ada, serve):

@@ -22,8 +22,8 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.people import invite_links
 from apps.core.email_layout import render_email
+from apps.core.leases import Lease, claim, process_due
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
 
 log = logging.getLogger("apps.accounts")
 BATCH_SIZE = 20
@@ -106,9 +106,12 @@ def send_and_report(request: HttpRequest, person: Person) -> None:
         )
 
 
+@transaction.atomic
 def send_on_commit(person: Person) -> None:
-    """Send the invitation after the transaction commits, to keep network calls out of it."""
-    transaction.on_commit(lambda: send_invitation(person))
+    """Queue the invitation, and make the first attempt once the transaction commits. Workers make any further ones."""
+    enqueue([person])
+    if lease := claim(Person.objects.filter(pk=person.pk), "invitation_due_at", RETRY_DELAY):
+        transaction.on_commit(lambda: send_invitation(person) and lease.held.update(invitation_due_at=None))
 
 
 def enqueue(people: Sequence[Person]) -> None:
@@ -124,27 +127,17 @@ def get_due_invitees() -> QuerySet[Person]:
 def send_due() -> int:
     """Send a batch of due invitations and return how many were handled. Failures are retried.
 
-    Delivery is at least once: if a worker dies, another picks up its batch after RETRY_DELAY.
+    Delivery is at least once: if a worker dies, another sends its invitation after RETRY_DELAY.
     """
-    with transaction.atomic():
-        due_people = get_due_invitees().order_by("invitation_due_at")
-        claimable_people = due_people.select_for_update(of=("self",), skip_locked=True)
-        claimed_ids = list(claimable_people.values_list("pk", flat=True)[:BATCH_SIZE])
-        claimed_people = Person.objects.filter(pk__in=claimed_ids)
-        claimed_people.update(invitation_due_at=Now() + RETRY_DELAY)  # hides them from other workers until then
-    people = claimed_people.select_related("user", "organisation")
-    # `process_each` logs an error for one person and continues. `lease` tells it how long the claim lasts.
-    success_flags = process_each(people, _send_claimed_invitation, lease=RETRY_DELAY)
-    return success_flags.count(True)
+    due = get_due_invitees().select_related("user", "organisation").order_by("invitation_due_at")
+    return sum(process_due(due, "invitation_due_at", RETRY_DELAY, _send_claimed_invitation, limit=BATCH_SIZE))
 
 
-def _send_claimed_invitation(person: Person) -> bool:
+def _send_claimed_invitation(lease: Lease[Person]) -> bool:
     """Send the invitation if it is still pending, and dequeue it. Return False if sending failed."""
-    if person.is_invited:
-        was_sent = send_invitation(person)
-        if not was_sent:
-            return False
-    Person.objects.filter(pk=person.pk).update(invitation_due_at=None)
+    if lease.row.is_invited and not send_invitation(lease.row):
+        return False
+    lease.held.update(invitation_due_at=None)
     return True
 
 

@@ -11,11 +11,11 @@ from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID
 
-from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.leases import claim_many
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.image_models import (
@@ -105,9 +105,9 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
     store_images([live, *targets] if live else targets, host_report)
     lookup = ImageLookup(environment, refresh=refresh)
     if live:
-        _check_deployment(live, live=live, lookup=lookup, max_age=MIN_INTERVAL)
+        _check_deployment(live, live, lookup, MIN_INTERVAL, environment.deployments.all())
     for target in targets:
-        _check_deployment(target, live=live, lookup=lookup, max_age=MIN_INTERVAL)
+        _check_deployment(target, live, lookup, MIN_INTERVAL, environment.deployments.all())
         if not target.had_missing_image:  # this is the default target, so older ones can wait
             return
 
@@ -156,25 +156,17 @@ def recheck_images(event: Event) -> None:
         return
     RegistryImage.objects.filter(connection=connection).update(expires_at=Now(), retry_at=None)
     not_yet_due = Deployment.objects.filter(organisation=event.organisation_id, next_image_check_at__gt=Now())
-    _reschedule(not_yet_due, delay=timedelta())
+    unlocked = not_yet_due.select_for_update(no_key=True, skip_locked=True)
+    Deployment.objects.filter(pk__in=unlocked.values("pk")).update(next_image_check_at=Now())
 
 
 def _check_due_deployments(environment_id: UUID, batch: QuerySet[Deployment]) -> None:
     """Claim the environment's due deployments in `batch` by postponing them for a lease, then check their images."""
     due = batch.filter(environment=environment_id, next_image_check_at__lte=Now())
-    claimed_ids = _reschedule(due, delay=LEASE)
-    if claimed_ids:
+    if leases := claim_many(due.only("pk"), "next_image_check_at", LEASE, limit=MAX_DEPLOYMENTS_PER_PASS):
         environment = Environment.objects.prefetch_related("connections__connection").get(pk=environment_id)
-        _check_deployments(ImageLookup(environment), Deployment.objects.filter(pk__in=claimed_ids))
-
-
-@transaction.atomic
-def _reschedule(deployments: QuerySet[Deployment], delay: timedelta) -> list[UUID]:
-    """Set the next check of the rows that are not locked, and return their IDs."""
-    unlocked = deployments.select_for_update(of=("self",), no_key=True, skip_locked=True)
-    deployment_ids = list(unlocked.values_list("pk", flat=True))
-    Deployment.objects.filter(pk__in=deployment_ids).update(next_image_check_at=Now() + delay)
-    return deployment_ids
+        held = batch.filter(environment=environment_id, next_image_check_at=leases[0].expires_at)
+        _check_deployments(ImageLookup(environment), held)
 
 
 def _fetch_live(environment: Environment) -> Deployment | None:
@@ -188,7 +180,7 @@ def _check_deployments(lookup: ImageLookup, deployments: QuerySet[Deployment]) -
     has_changed = False
     for deployment in deployments.order_by("-deployed_at"):
         previous_report = deployment.image_report
-        _check_deployment(deployment, live, lookup, max_age=ROUTINE_INTERVAL)
+        _check_deployment(deployment, live, lookup, ROUTINE_INTERVAL, deployments)
         report = deployment.image_report
         if report and previous_report and report.state != previous_report.state:  # a first result is not a change
             has_changed = True
@@ -196,10 +188,17 @@ def _check_deployments(lookup: ImageLookup, deployments: QuerySet[Deployment]) -
         notify_target_listeners([lookup.environment.pk])
 
 
-def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: ImageLookup, max_age: timedelta) -> None:
+def _check_deployment(
+    deployment: Deployment,
+    live: Deployment | None,
+    lookup: ImageLookup,
+    max_age: timedelta,
+    fence: QuerySet[Deployment],
+) -> None:
     """Look up the deployment's images, and store the worst result and the time of the next check.
 
     A cached registry result is reused only if it is newer than both `max_age` and the check interval.
+    Nothing is stored if the deployment has left `fence` in the meantime.
     """
     if not deployment.images:
         return
@@ -228,10 +227,12 @@ def _check_deployment(deployment: Deployment, live: Deployment | None, lookup: I
         next_check_at = checked_at + OLDER_PRESENT_INTERVAL
     else:
         next_check_at = checked_at + OLDER_PROBLEM_INTERVAL
-    _save_image_results(deployment, expires_at=next_check_at, now=now)
+    _save_image_results(deployment, fence, expires_at=next_check_at, now=now)
 
 
-def _save_image_results(deployment: Deployment, *, expires_at: datetime, now: datetime) -> None:
+def _save_image_results(
+    deployment: Deployment, fence: QuerySet[Deployment], *, expires_at: datetime, now: datetime
+) -> None:
     """Save the deployment's image results, and schedule the next check if it is still a possible rollback target."""
     # A separate job checks recent deployments at the hosting provider and sets `checked_at`. Stop when that job does.
     is_no_longer_probed = deployment.checked_at is not None and now - deployment.checked_at > MAX_UNLISTED_AGE
@@ -239,7 +240,7 @@ def _save_image_results(deployment: Deployment, *, expires_at: datetime, now: da
     is_monitored = may_be_usable and not is_no_longer_probed
     deployment.next_image_check_at = max(expires_at, now + MIN_INTERVAL) if is_monitored else None
     # The row may have been merged, or its images replaced, in the meantime.
-    unchanged = Deployment.objects.filter(pk=deployment.pk, images=deployment.images)
+    unchanged = fence.filter(pk=deployment.pk, images=deployment.images)
     unchanged.update(**{name: getattr(deployment, name) for name in RESULT_FIELDS})
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -10,7 +9,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
-from apps.core.clock import database_now
+from apps.core.leases import claim_many
 from apps.core.task_isolation import load_rows
 from apps.deployments.models import Environment, prefetch_open_pins
 from apps.providers.registry import UnknownProviderError, get_provider
@@ -38,18 +37,13 @@ def _claim_ids(due_field: str, interval: timedelta) -> list[UUID]:
 
     The rows are locked only for this short transaction, because rollbacks and approvals lock them too.
     """
-    now = database_now()
-    due = get_due(due_field, now).order_by(F(due_field).asc(nulls_first=True))
-    claimable = due.select_for_update(of=("self",), skip_locked=True, no_key=True)
-    provider_by_environment = dict(claimable.values_list("pk", "connections__connection__provider")[:BATCH_SIZE])
-
-    ids_by_delay = defaultdict(list)
-    for environment_id, provider_slug in provider_by_environment.items():
-        next_poll_delay = max(interval, get_min_interval(provider_slug))  # respect the provider's rate limit
-        ids_by_delay[next_poll_delay].append(environment_id)
-    for next_poll_delay, environment_ids in ids_by_delay.items():
-        Environment.objects.filter(pk__in=environment_ids).update(**{due_field: now + next_poll_delay})
-    return list(provider_by_environment)
+    due = get_due(due_field).only("pk").annotate(provider=F("connections__connection__provider"))
+    claimed = claim_many(due.order_by(F(due_field).asc(nulls_first=True)), due_field, interval, limit=BATCH_SIZE)
+    for provider in {lease.row.provider for lease in claimed}:
+        if (min_interval := get_min_interval(provider)) > interval:  # respect the provider's rate limit
+            limited_ids = [lease.row.pk for lease in claimed if lease.row.provider == provider]
+            Environment.objects.filter(pk__in=limited_ids).update(**{due_field: Now() + min_interval})
+    return [lease.row.pk for lease in claimed]
 
 
 def get_min_interval(provider_slug: str) -> timedelta:

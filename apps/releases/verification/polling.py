@@ -13,11 +13,12 @@ from datetime import datetime, timedelta
 from functools import partial
 from operator import attrgetter
 
-from django.db import connections, transaction
+from django.db import connections
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
-from apps.core.clock import database_now
+from apps.core.clock import database_now, frozen_at
+from apps.core.leases import claim_many
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each, run_phases
 from apps.deployments.models import Deployment
@@ -80,7 +81,7 @@ def check_due_releases() -> int:
 def read_due_metrics() -> int:
     """Fetch and store monitoring metrics for the releases that are due. Return how many releases were updated."""
     now = database_now()
-    claimed = _claim(get_due_readings(now), "next_metrics_at", now + METRICS_LEASE)
+    claimed = _claim(get_due_readings(now), "next_metrics_at", METRICS_LEASE, now)
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
         # Start every request before waiting for any. `process_each` skips the items that fail.
         in_flight = process_each(claimed, partial(_submit_reading, executor=executor, now=now), lease=METRICS_LEASE)
@@ -101,7 +102,7 @@ def _start_observation(deployment: Deployment) -> bool:
 def _advance_due() -> int:
     """Check the public URLs of the releases that are due, and update their verdicts. Return how many were checked."""
     now = database_now()
-    claimed = _claim(get_due_checks(now), "next_check_at", now + CHECK_LEASE)
+    claimed = _claim(get_due_checks(now), "next_check_at", CHECK_LEASE, now)
     with ThreadPoolExecutor(MAX_THREADS, thread_name_prefix="verification") as executor:
         # Start every request before waiting for any. `process_each` skips the items that fail.
         in_flight = process_each(claimed, partial(_submit_check, executor=executor, now=now), lease=CHECK_LEASE)
@@ -110,15 +111,16 @@ def _advance_due() -> int:
     return len(stored)
 
 
-def _claim(due: QuerySet[ReleaseObservation], due_field: str, lease_end: datetime) -> list[ReleaseObservation]:
-    """Claim and return the most overdue rows. Setting `due_field` to `lease_end` hides them from other workers."""
-    with transaction.atomic():
-        available = due.select_for_update(no_key=True, skip_locked=True).order_by(due_field)
-        claimed_ids = list(available.values_list("pk", flat=True)[:BATCH_SIZE])
-        claimed = ReleaseObservation.objects.filter(pk__in=claimed_ids)
-        claimed.update(**{due_field: lease_end})
-    # Load the rows outside the transaction. One whose due time has changed in between is no longer claimed.
-    still_claimed = claimed.filter(**{due_field: lease_end})
+def _claim(
+    due: QuerySet[ReleaseObservation], field: str, duration: timedelta, now: datetime
+) -> list[ReleaseObservation]:
+    """Lease and return the most overdue rows. Each holds its lease's expiry in `field`, which fences its result."""
+    with frozen_at(now):
+        claimed_ids = [
+            lease.row.pk for lease in claim_many(due.order_by(field).only("pk"), field, duration, limit=BATCH_SIZE)
+        ]
+    # Load the rows after the claim, so that an unreadable one cannot fail the batch.
+    still_claimed = ReleaseObservation.objects.filter(pk__in=claimed_ids, **{field: now + duration})
     return load_rows(still_claimed.select_related("live_period__environment", "live_period__deployment"))
 
 

@@ -6,14 +6,13 @@ Claim (a short transaction) → fetch (no transaction) → store.
 from __future__ import annotations
 
 from datetime import timedelta
-from uuid import UUID
 
-from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
+from apps.core.leases import Backoff, Lease, process_due
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_queue, run_phases
+from apps.core.task_isolation import run_phases
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.registry import get_provider
@@ -38,7 +37,7 @@ from rollback_portal.sdk.outcomes import sanitise_text, sanitise_url
 
 BATCH_SIZE = 5
 LEASE_DURATION = timedelta(minutes=2)
-RETRY_DELAYS_SECONDS = (15, 60, 120, 300, 900, 2400)  # together longer than an hourly rate limit
+BACKOFF = Backoff(15, 60, 120, 300, 900, 2400)  # together longer than an hourly rate limit
 
 
 def get_due_comparisons() -> QuerySet[Comparison]:
@@ -54,50 +53,30 @@ def fetch_due() -> int:
     """Queue the missing comparisons, fetch those that are due, and return how many were attempted."""
     run_phases(queue_comparisons)
     due = get_due_comparisons().order_by("attempt_count", "next_attempt_at")  # first attempts go before retries
-    return sum(process_queue(due, _claim_and_fetch, lease=LEASE_DURATION, limit=BATCH_SIZE))
+    return len(process_due(due, "next_attempt_at", LEASE_DURATION, _fetch_and_store, limit=BATCH_SIZE))
 
 
-def _claim_and_fetch(comparison_id: UUID) -> bool:
-    comparison = _claim(comparison_id)
-    if comparison:
-        _fetch_and_store(comparison)
-    return comparison is not None
-
-
-@transaction.atomic
-def _claim(comparison_id: UUID) -> Comparison | None:
-    """Claim a due comparison by moving its next attempt to the lease expiry."""
-    due = get_due_comparisons().select_for_update(no_key=True, skip_locked=True)
-    comparison = due.filter(pk=comparison_id).first()
-    if comparison:
-        Comparison.objects.filter(pk=comparison.pk).update(next_attempt_at=Now() + LEASE_DURATION)
-    return comparison
-
-
-def _fetch_and_store(comparison: Comparison) -> None:
+def _fetch_and_store(lease: Lease[Comparison]) -> None:
     try:
-        result = _fetch(comparison)
+        result = _fetch(lease.row)
     except UnknownCommitError as error:
-        _store_failure(comparison, ComparisonStatus.UNKNOWN_COMMIT, str(error))
+        _store_failure(lease, ComparisonStatus.UNKNOWN_COMMIT, str(error))
     except (ProviderError, DecryptionError, EncryptionKeysError) as error:
-        _store_failure(comparison, ComparisonStatus.FAILED, str(error))
+        _store_failure(lease, ComparisonStatus.FAILED, str(error))
     except Exception:  # a bug in an adapter must not leave the comparison loading forever
-        _store_failure(comparison, ComparisonStatus.FAILED, "An internal error occurred. See the worker's log.")
+        _store_failure(lease, ComparisonStatus.FAILED, "An internal error occurred. See the worker's log.")
         raise
     else:
-        _store(comparison, status=ComparisonStatus.READY, result=result, error="", next_attempt_at=None)
+        attempts = lease.row.attempt_count + 1
+        lease.held.update(
+            attempt_count=attempts, status=ComparisonStatus.READY, result=result, error="", next_attempt_at=None
+        )
 
 
-def _store_failure(comparison: Comparison, status: ComparisonStatus, message: str) -> None:
-    remaining_delays = RETRY_DELAYS_SECONDS[comparison.attempt_count :]
-    next_attempt_at = Now() + timedelta(seconds=remaining_delays[0]) if remaining_delays else None
-    _store(comparison, status=status, error=message, next_attempt_at=next_attempt_at)
-
-
-def _store(comparison: Comparison, **fields: object) -> None:
-    """Store the outcome of an attempt, unless another worker has stored a result since the lease expired."""
-    unfinished = Comparison.objects.filter(pk=comparison.pk).exclude(status=ComparisonStatus.READY)
-    unfinished.update(attempt_count=comparison.attempt_count + 1, **fields)
+def _store_failure(lease: Lease[Comparison], status: ComparisonStatus, message: str) -> None:
+    attempts = lease.row.attempt_count + 1
+    next_attempt_at = None if BACKOFF.is_exhausted(attempts) else Now() + BACKOFF.get_delay(attempts)
+    lease.held.update(attempt_count=attempts, status=status, error=message, next_attempt_at=next_attempt_at)
 
 
 def _fetch(comparison: Comparison) -> dict[str, object]:

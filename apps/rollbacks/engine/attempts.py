@@ -18,10 +18,10 @@ from django.db import DatabaseError, InterfaceError, OperationalError, connectio
 
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
+from apps.core.leases import Backoff
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine.running_call import SendPermit, supervise_call
-from apps.rollbacks.engine.scheduler import get_backoff
 from apps.rollbacks.lease import spool
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
@@ -54,6 +54,7 @@ from rollback_portal.sdk.outcomes import get_cause
 logger = logging.getLogger(__name__)
 
 
+BACKOFF = Backoff(1, 2, 4, 8, 16)
 ATTEMPT_STATE_BY_OUTCOME = {
     OutcomeKind.SUCCEEDED: AttemptState.SUCCEEDED,
     OutcomeKind.REJECTED: AttemptState.REJECTED,
@@ -409,7 +410,7 @@ def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome)
     elif outcome.retry_after_seconds:
         attempt.retry_at = now + timedelta(seconds=outcome.retry_after_seconds)
     else:
-        attempt.retry_at = now + get_backoff(attempt.number)
+        attempt.retry_at = now + BACKOFF.get_delay(attempt.number)
 
     transition_attempt(attempt, ATTEMPT_STATE_BY_OUTCOME[outcome.kind], message=outcome.message)
     _update_indicators(step, attempt, outcome)

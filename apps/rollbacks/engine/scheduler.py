@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from apps.rollbacks import causes
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from apps.rollbacks.models import Step
 
 
-BACKOFF_SECONDS = (1.0, 2.0, 4.0, 8.0, 16.0)
 STARTED_MANUAL_STATES = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepState.FAILED})  # may be partly done
 
 
@@ -333,11 +332,6 @@ def _decide_drill_result(run: RunSnapshot) -> Finish:
         if step.state not in DONE_STEP_STATES and not is_tolerated_failure:
             return Finish(RollbackState.FAILED, step.message or f"Step {step.position} did not complete.")
     return Finish(RollbackState.SUCCEEDED)
-
-
-def get_backoff(attempt_number: int) -> timedelta:
-    """Return the exponential backoff delay after this attempt."""
-    return timedelta(seconds=BACKOFF_SECONDS[min(attempt_number, len(BACKOFF_SECONDS)) - 1])
 
 
 def list_active_toggles(steps: Sequence[StepSnapshot]) -> list[StepSnapshot]:

@@ -17,6 +17,7 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.playbooks.library import get_definition
@@ -87,39 +88,29 @@ def run_due_checks() -> int:
 
 def _check_stage(stage_id: UUID) -> bool:
     """Claim a stage, run its checks and save the results. Return False if another worker has claimed it."""
-    stage = _claim_stage(stage_id)
-    if stage is None:
+    lease = _claim_stage(stage_id)
+    if lease is None:
         return False
-    run = stage.rollback
+    run = lease.row.rollback
     last_change_at = get_last_change_at(load_planned_steps(run), run.steps.all())
     # Skip the checks if the environment is archived or a later run has replaced this one. Saving then ends the stage.
     is_obsolete = run.environment.archived_at or run.has_successor
     samples: list[CheckSample] = []
     if not is_obsolete:
-        samples = [_sample_check(run, PlannedStep(spec), last_change_at) for spec in stage.checks]
-    _save_samples(stage, samples)
+        samples = [_sample_check(run, PlannedStep(spec), last_change_at) for spec in lease.row.checks]
+    _save_samples(lease, samples)
     return True
 
 
 @transaction.atomic
-def _claim_stage(stage_id: UUID) -> FollowUpStage | None:
-    """Claim a due stage of post-rollback checks for one poll. Return None if it has ended or another worker has it.
-
-    The claim is a lease: moving `wake_at` forward hides the stage from other workers for CLAIM_DURATION.
-    """
-    now = database_now()
-    stage = (
-        FollowUpStage.objects.select_for_update(skip_locked=True, of=["self"])
-        .filter(pk=stage_id, wake_at__lte=now)
-        .first()
-    )
-    unfinished_states = {StageState.WAITING, StageState.ASKING}  # before the first poll, and from then on
-    if stage is None or stage.state not in unfinished_states:
-        return None
-    transition_stage(stage, StageState.ASKING, wake_at=now + CLAIM_DURATION)
-    return FollowUpStage.objects.select_related(
+def _claim_stage(stage_id: UUID) -> Lease[FollowUpStage] | None:
+    """Lease a due stage for one poll. Return None if it has ended or another worker has it."""
+    due = get_due_stages().select_related(
         "rollback__environment", "rollback__incident", "rollback__service", "rollback__target", "rollback__plan"
-    ).get(pk=stage_id)
+    )
+    if lease := claim(due.filter(pk=stage_id), "wake_at", CLAIM_DURATION):
+        transition_stage(lease.row, StageState.ASKING, wake_at=lease.expires_at)
+    return lease
 
 
 def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime | None) -> CheckSample:
@@ -146,16 +137,13 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
 
 
 @transaction.atomic
-def _save_samples(claimed_stage: FollowUpStage, samples: Sequence[CheckSample]) -> None:
+def _save_samples(lease: Lease[FollowUpStage], samples: Sequence[CheckSample]) -> None:
     """Store a follow-up stage's check results, then finish the stage or schedule its next poll."""
-    # The checks ran without a lock, so reload the stage to see whether this worker's claim still holds.
-    stage = FollowUpStage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
-    is_claimed_by_other_worker = stage.wake_at != claimed_stage.wake_at  # each claim sets a new `wake_at`
-    is_polling = stage.state == StageState.ASKING
-    if is_claimed_by_other_worker or not is_polling:
+    stage = lease.lock()
+    if stage is None or stage.state != StageState.ASKING:
         return
     now = database_now()
-    run = claimed_stage.rollback
+    run = lease.row.rollback
     if run.environment.archived_at:
         _finish_stage(run, stage, StageState.UNKNOWN, "The environment was archived.")
         return

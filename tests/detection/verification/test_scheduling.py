@@ -62,7 +62,7 @@ def test_second_worker_neither_starts_nor_samples_what_the_first_has_claimed(tea
     release = team.deploy("v1")
     assert [observations.start(release, team.now), observations.start(release, team.now)] == [True, False]
     team.now += timedelta(seconds=15)
-    (claimed,) = polling._claim(polling.get_due_checks(team.now), "next_check_at", team.now + polling.CHECK_LEASE)
+    (claimed,) = polling._claim(polling.get_due_checks(team.now), "next_check_at", polling.CHECK_LEASE, team.now)
     team.poll()
     assert team.site.request_count == 0
 

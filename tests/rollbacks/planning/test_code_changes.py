@@ -18,7 +18,7 @@ from apps.postmortems.draft import build_initial_content
 from apps.providers.adapters.github.provider import GitHub
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
-from apps.rollbacks.commits.fetching import RETRY_DELAYS_SECONDS, fetch_due
+from apps.rollbacks.commits.fetching import BACKOFF, fetch_due
 from apps.rollbacks.models import Comparison, Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client.impact import iter_impact_lines
@@ -112,7 +112,7 @@ def test_failed_fetch_is_retried_and_does_not_block_the_run(scenario: Scenario) 
     assert (get_changes(rollback)["status"], get_changes(rollback)["will_retry"]) == ("failed", True)
     assert scenario.run(scenario.approve(rollback)).state == "succeeded"
 
-    Comparison.objects.update(next_attempt_at=Now(), attempt_count=len(RETRY_DELAYS_SECONDS))
+    Comparison.objects.update(next_attempt_at=Now(), attempt_count=len(BACKOFF.seconds))
     assert (fetch_due(), fetch_due(), get_changes(rollback)["will_retry"]) == (1, 0, False)
 
 

@@ -156,7 +156,7 @@ def test_concurrent_workers_write_one_result(scenario: Any) -> None:
     first_claim = follow_up_checks._claim_stage(FollowUpStage.objects.get(rollback=rollback, position=1).pk)
     assert first_claim
     assert follow_up_checks.run_due_checks() == 0
-    FollowUpStage.objects.filter(pk=first_claim.pk).update(wake_at=database_now())  # the first claim timed out
+    FollowUpStage.objects.filter(pk=first_claim.row.pk).update(wake_at=database_now())  # the first claim timed out
     assert follow_up_checks.run_due_checks() == 1
     # The first worker's late result is discarded.
     event_count = Event.objects.filter(kind="rollback.proof_seen").count()
