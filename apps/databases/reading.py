@@ -54,7 +54,7 @@ QUEUE_POLL_SECONDS = 2.0  # while reads are running
     max_skip_seconds=None,
 )
 def read_due() -> int:
-    """Read the schemas of the databases that are due, in threads, and return how many reads finished."""
+    """Read the schemas of the databases that are due, in threads, and return how many stored a result or an error."""
     reads = process_concurrently(
         _start_reads,
         get_result,

@@ -122,9 +122,9 @@ def find_local_imports(tree: ast.Module) -> Iterator[ast.AST]:
 def find_backoff_tables(tree: ast.Module) -> Iterator[ast.AST]:
     """Yield every constant that lists retry delays without `leases.Backoff`."""
     for node in tree.body:
-        if isinstance(node, ast.Assign) and isinstance(node.value, ast.Tuple | ast.List):
-            if any(re.search("BACKOFF|RETRY_DELAYS", getattr(target, "id", "")) for target in node.targets):
-                yield node
+        is_table = isinstance(node, ast.Assign) and isinstance(node.value, ast.Tuple | ast.List)
+        if is_table and re.search("BACKOFF|RETRY_DELAYS", getattr(node.targets[0], "id", "")):
+            yield node
 
 
 def find_custom_leases(tree: ast.Module) -> Iterator[ast.AST]:

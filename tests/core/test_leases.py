@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 from apps.accounts.people import invitations
 from apps.core.leases import Backoff, claim, process_per_destination
 from apps.core.task_isolation import start_thread
-from tests.factories import OrganisationFactory, PersonFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 
 FIELD = "invitation_due_at"
 DURATION = timedelta(minutes=1)
