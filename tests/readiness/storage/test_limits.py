@@ -162,9 +162,10 @@ def test_environments_behind_one_runner_are_checked_one_at_a_time(evaluate):
     may_finish = threading.Event()
     evaluate.side_effect = lambda environment: may_finish.wait(TIMEOUT_SECONDS)
     dispatcher = scheduler.Dispatcher()
-    assert [dispatcher.start_next(), dispatcher.start_next()] == [True, False]
+    (future,) = dispatcher.start_checks([])
+    assert dispatcher.start_checks(dispatcher.running) == {}
     may_finish.set()
-    dispatcher.running[0].future.result(TIMEOUT_SECONDS)
+    future.result(TIMEOUT_SECONDS)
 
 
 def test_hanging_manual_checks_cannot_take_every_web_thread(evaluate, environment, admin):

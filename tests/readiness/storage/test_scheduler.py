@@ -106,9 +106,10 @@ def test_environments_that_share_a_hosting_connection_are_checked_one_at_a_time(
     may_finish = threading.Event()
     evaluate.side_effect = lambda environment: may_finish.wait(TIMEOUT_SECONDS)
     dispatcher = scheduler.Dispatcher()
-    assert [dispatcher.start_next(), dispatcher.start_next()] == [True, False]
+    (future,) = dispatcher.start_checks([])
+    assert dispatcher.start_checks(dispatcher.running) == {}
     may_finish.set()
-    dispatcher.running[0].future.result(TIMEOUT_SECONDS)
+    future.result(TIMEOUT_SECONDS)
     assert scheduler.run_due_checks() == 1
 
 
