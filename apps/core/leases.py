@@ -134,7 +134,7 @@ def process_per_destination(
     get_row_id = attrgetter("row_id")
 
     def start_calls(in_flight: Collection[QueueHead]) -> dict[Future[Result], QueueHead]:
-        started = {}
+        started: dict[Future[Result], QueueHead] = {}
 
         def start_call(head: QueueHead) -> None:
             if lease := claim(due.filter(pk=head.row_id), field, duration, **changes):

@@ -60,7 +60,7 @@ def deliver_webhooks() -> int:
 
 
 def _start_attempts(in_flight: Collection[Claim]) -> dict[Future[sending.AttemptResult], Claim]:
-    started = {}
+    started: dict[Future[sending.AttemptResult], Claim] = {}
 
     def start_attempt(endpoint_id: UUID) -> None:
         if claim := claim_next(endpoint_id):
