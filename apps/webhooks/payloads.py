@@ -21,14 +21,16 @@ from apps.deployments import events as deployments
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import events as incidents
 from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.incidents.models import Incident, Note
+from apps.paging import events as paging
+from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
 from apps.rollbacks.groups import events as groups
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import get_events_about
+from apps.timeline.audit_log import get_events_about, get_subject_kind
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 from apps.webhooks import events
@@ -60,7 +62,9 @@ class IncidentEventData(EventData):
 
     @classmethod
     def from_event(cls, event: Event) -> Self:
-        incident = Incident.objects.select_related("service", "environment").get(pk=event.subject_id)
+        is_about_incident = event.subject_kind == get_subject_kind(Incident)  # otherwise its note or environment
+        incident_id = event.subject_id if is_about_incident else str(event.incident_id)
+        incident = Incident.objects.select_related("service", "environment").get(pk=incident_id)
         environments = scope.get_environments(incident)
         # Report the severity at the time of the event. If it has changed since, the next change has the old value.
         later_changes = get_events_about(incident).filter(kind=incidents.SEVERITY_CHANGED.name, seq__gt=event.seq or 0)
@@ -80,6 +84,30 @@ class IncidentEventData(EventData):
             merged_into_id=incident.merged_into_id if event.kind == incidents.MERGED.name else None,
             html_url=settings.BASE_URL + incident.get_absolute_url(),
         )
+
+
+class NoteEventData(IncidentEventData):
+    """An incident with a new note. The text is left out, because a delivered copy could not be edited or erased."""
+
+    note_id: UUID | None = Field(description="Null for the note given when resolving or reopening the incident.")
+
+    @classmethod
+    def from_event(cls, event: Event) -> Self:
+        note_id = UUID(event.subject_id) if event.subject_kind == get_subject_kind(Note) else None
+        return cls(**IncidentEventData.from_event(event).model_dump(), note_id=note_id)
+
+
+class PageEventData(EventData):
+    """An acknowledged page."""
+
+    title: str
+    incident_id: UUID
+    acknowledged_by_id: UUID | None = Field(description="Null if it was acknowledged or resolved at an external pager.")
+
+    @classmethod
+    def from_event(cls, event: Event) -> Self:
+        page = Page.objects.get(pk=event.subject_id)
+        return cls(id=page.pk, title=page.title, incident_id=page.incident_id, acknowledged_by_id=event.actor_id)
 
 
 class ApprovalEventData(EventData):
@@ -212,6 +240,10 @@ EVENT_TYPES = (
     EventType("incident.reopened", IncidentEventData, [incidents.REOPENED]),
     EventType("incident.merged", IncidentEventData, [incidents.MERGED]),
     EventType("incident.closed", IncidentEventData, [incidents.CLOSED]),
+    EventType("incident.renamed", IncidentEventData, [incidents.TITLE_CORRECTED]),
+    EventType("incident.moved", IncidentEventData, [incidents.MOVED]),
+    EventType("incident.note_added", NoteEventData, [incidents.NOTE_ADDED, incidents.NOTE_BACKDATED]),
+    EventType("page.acknowledged", PageEventData, [paging.PAGE_ACKNOWLEDGED, paging.PAGE_HANDLED_EXTERNALLY]),
     EventType("approval.requested", ApprovalEventData, [approvals.APPROVAL_REQUESTED]),
     EventType("approval.granted", ApprovalEventData, [approvals.GRANTED, approvals.PRE_APPROVED]),
     EventType("approval.rejected", ApprovalEventData, [approvals.REJECTED]),

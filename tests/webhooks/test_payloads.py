@@ -2,14 +2,19 @@
 
 from datetime import timedelta
 
+import pytest
 from django.utils import timezone
 
 from apps.deployments import events as deployment_events
 from apps.deployments.archiving import archive_environment
 from apps.deployments.renaming import rename_service
 from apps.drills import lifecycle as drills
+from apps.incidents import corrections, notes, scope_changes
 from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
+from apps.paging import lifecycle as paging
+from apps.paging.models import Page
+from apps.providers.models import Connection
 from apps.readiness import events as readiness_events
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle as rollbacks
@@ -35,7 +40,7 @@ def test_incident_lifecycle_and_merge(subscribe, ada, environment):
     incidents.resolve(incident, by=SYSTEM)
     incidents.reopen(incident, by=SYSTEM, reason="It is back")
 
-    verbs = ["declared", "merged", "severity_changed", "resolved", "reopened"]
+    verbs = ["declared", "merged", "severity_changed", "resolved", "note_added", "reopened"]
     assert receiver.receive_types() == [f"incident.{verb}" for verb in verbs]
     merged = receiver.receive()[1]
     assert merged["data"]["merged_into_id"] == str(incident.pk)
@@ -54,6 +59,42 @@ def test_event_that_is_queued_late_shows_no_later_state(subscribe, ada, environm
     assert [subject["severity"] for subject in subjects] == ["P1", "P0", "P2"]
     assert {subject["merged_into_id"] for subject in subjects} == {None}
     assert not any("state" in subject for subject in subjects)
+
+
+def test_note_rename_and_move_reach_only_their_subscribers(subscribe, ada, environment):
+    incident = declare(environment)
+    receiver = subscribe(ada, EVENT_NAMES)
+    other_receiver = subscribe(ada, ["incident.resolved"])
+    commander = PersonFactory(organisation=ada.organisation, roles=["incident-commander"])
+    note = notes.add_note(incident, by=commander, text="Confidential")
+    notes.correct(note, by=commander, text="Still confidential")
+    corrections.correct(incident, by=commander, title="Slow checkout")
+    scope_changes.move(incident, EnvironmentFactory(service=environment.service, name="eu"), by=commander)
+
+    assert receiver.receive_types() == ["incident.note_added", "incident.renamed", "incident.moved"]
+    noted, renamed, moved = (payload["data"] for payload in receiver.receive())
+    assert (noted["note_id"], renamed["title"], moved["environment"]) == (str(note.pk), "Slow checkout", "eu")
+    assert noted["id"] == moved["id"] == str(incident.pk)
+    assert note.text not in str(noted)
+    assert other_receiver.receive() == []
+
+
+@pytest.mark.parametrize("is_external", [False, True])
+def test_acknowledged_page(subscribe, ada, environment, is_external):
+    receiver = subscribe(ada, ["page.acknowledged"])
+    commander = PersonFactory(organisation=ada.organisation, roles=["incident-commander"])
+    now = timezone.now()
+    fields = {"title": "Errors", "severity": "P1", "level": "primary", "triggered_at": now, "routed_at": now}
+    page = Page.objects.create(
+        organisation=ada.organisation, incident=declare(environment), environment=environment, **fields
+    )
+    if is_external:
+        paging.record_external_acknowledgement(page, Connection(name="PagerDuty"))
+    else:
+        paging.acknowledge(page, by=commander)
+    (payload,) = receiver.receive()
+    assert payload["data"]["incident_id"] == str(page.incident_id)
+    assert payload["data"]["acknowledged_by_id"] == (None if is_external else str(commander.pk))
 
 
 def test_past_incident_is_marked(receiver, environment):
