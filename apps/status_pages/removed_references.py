@@ -24,19 +24,10 @@ def get_route_warning(route: Route) -> str:
 
 
 def get_maintenance_warning(maintenance: Maintenance) -> str:
-    """Return a warning if unfinished maintenance has an archived component or none left, or else "".
-
-    Archiving leaves the announcement as it is, because changing it requires another permission and may need approval.
-    """
-    if maintenance.cancelled_at or maintenance.ends_at <= timezone.now():
+    """Return a warning if unfinished maintenance is withdrawn, or else "". Prefetch its announced components."""
+    if maintenance.cancelled_at or maintenance.ends_at <= timezone.now() or maintenance.components.all():
         return ""
-    components = [link.component for link in maintenance.components.all()]
-    if not components:
-        return "Its components were removed from the status page. Update or cancel this maintenance."
-    archived_names = sorted(component.name for component in components if component.environment.archived_at)
-    if archived_names:
-        return f"Archived but still announced: {', '.join(archived_names)}. Update or cancel this maintenance."
-    return ""
+    return "Not on the status page, because its components were removed or archived. Update or cancel this maintenance."
 
 
 @event_handler("unset removed status page connections", provider_events.REMOVED, eager=True)

@@ -12,16 +12,20 @@ from django.utils import timezone
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
+from apps.deployments import archiving
 from apps.deployments.windows import plan_window
+from apps.status_pages import status_labels
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.publishing import Announcement
-from apps.status_pages.models import Component, Maintenance
+from apps.status_pages.models import Component, Maintenance, StatusPage
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.maintenance_notifications import notify_of_maintenance
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import ADA, deliver, list_emails
+from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
@@ -51,12 +55,13 @@ def build_announcement(component, starts_in=HOUR, **overrides):
 def test_page_lists_active_upcoming_and_past_maintenance(client, portal, ian):
     for title, starts_in in (("Next week", 24 * HOUR), ("Just now", -HOUR / 2), ("Tomorrow", 12 * HOUR)):
         lifecycle.announce(portal.organisation, build_announcement(portal, starts_in, title=title), by=ian)
-    Maintenance.objects.create(
+    past = Maintenance.objects.create(
         organisation=portal.organisation,
         title="Last week",
         starts_at=timezone.now() - 30 * HOUR,
         ends_at=timezone.now() - 29 * HOUR,
     )
+    past.components.create(organisation=portal.organisation, component=portal)
     html = client.get(PAGE).content.decode()
     assert "Maintenance in progress" in html
     positions = [html.index(title) for title in ("Just now", "Tomorrow", "Next week", "Past incidents", "Last week")]
@@ -89,6 +94,32 @@ def test_subscribers_are_emailed_on_announce_change_and_cancel(portal, ian, prov
     ]
     with raises_code("cancelled"):
         lifecycle.revise(maintenance, build_announcement(portal), by=ian)
+
+
+def test_maintenance_follows_its_remaining_components(client, portal, ian, provider_simulators, api_client_for):
+    organisation, admin = portal.organisation, PersonFactory(organisation=portal.organisation, roles=["admin"])
+    europe = EnvironmentFactory(service=portal.environment.service, name="eu")
+    second = Component.objects.create(organisation=organisation, environment=europe, name="Europe")
+    subscriptions.confirm(subscriptions.request_subscription(organisation, ADA))
+    lifecycle.announce(organisation, build_announcement(portal, component_ids=(portal.pk, second.pk)), by=ian)
+    notify_of_maintenance()
+
+    def list_announced():
+        consume_events()
+        (maintenance,) = api_client_for(ian).get("/maintenance").json()["items"]
+        for path in ("", "notice.json", "feed.atom", "maintenance.ics"):
+            assert ("Upgrade" in client.get(PAGE + path).text) == bool(maintenance["components"]), path
+        return maintenance["components"]
+
+    archiving.archive_environment(europe, by=admin)
+    assert list_announced() == ["The portal"]
+    public_page.configure(organisation, by=admin, open=True, intro="", names={}, mail=StatusPage.objects.get().mail)
+    assert list_announced() == []
+    archiving.restore_environment(europe, by=admin)
+    assert list_announced() == ["Europe"]
+    deliver()
+    labels = [email["subject"].partition(":")[0] for email in list_emails(provider_simulators)[1:]]
+    assert labels == [status_labels.MAINTENANCE, status_labels.WITHDRAWN, status_labels.MAINTENANCE]
 
 
 def test_maintenance_appears_in_feed_and_calendar(client, portal, ian):

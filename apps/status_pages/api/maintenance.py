@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated
 
 from django.conf import settings
+from django.db.models import prefetch_related_objects
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
@@ -16,6 +17,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.status_pages.api.schemas import MaintenanceResponse, PendingMaintenanceResponse
 from apps.status_pages.maintenance import lifecycle
+from apps.status_pages.maintenance.calendar import build_component_prefetch
 from apps.status_pages.maintenance.publishing import Announcement
 from apps.status_pages.models import Component, Maintenance
 
@@ -45,7 +47,7 @@ def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> rest
     """Oldest first, including completed and cancelled maintenance."""
     may_in_any_scope(request.actor, COMMUNICATE).raise_if_denied()
     announcements = Maintenance.objects.filter(organisation=request.organisation).prefetch_related(
-        "components__component__environment"
+        build_component_prefetch()
     )
     return rest_api.paginate(request, announcements, order="id", render=MaintenanceResponse.from_model)
 
@@ -121,4 +123,5 @@ def _build_response(
     """Return the maintenance, or 202 with the approval request if approval is pending."""
     if isinstance(outcome, ApprovalRequest):
         return Status(202, PendingMaintenanceResponse(approval=outcome.pk, html_url=settings.BASE_URL + outcome.url))
+    prefetch_related_objects([outcome], build_component_prefetch())
     return Status(201 if created else 200, MaintenanceResponse.from_model(outcome))

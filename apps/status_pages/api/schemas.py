@@ -203,7 +203,7 @@ class MaintenanceResponse(ResponseSchema):
         description="Names of the affected status page components"
     )
     window: UUID | None = Field(description="ID of the release window that it was created from")
-    warning: str = Field(description="Set if it has not ended, and a component is archived or none is left")
+    warning: str = Field(description="Set if it has not ended, but is withdrawn because no component is left")
     cancelled_at: PreciseTimestamp | None
     html_url: str
 

@@ -87,7 +87,7 @@ def request_approval(
 def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Publish exactly the approved announcement, attributed to its author.
 
-    Raises ApplicationError if it has ended, a component was removed, or the maintenance was cancelled.
+    Raises ApplicationError if it has ended, a component was removed or archived, or the maintenance was cancelled.
     """
     pending = PendingMaintenance.objects.select_related("author", "organisation").get(approval_request=approval_request)
     announcement = Announcement(
@@ -97,11 +97,11 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         ends_at=datetime.fromisoformat(pending.fields["ends_at"]),
         component_ids=tuple(UUID(component_id) for component_id in pending.fields["parts"]),
     )
-    components = Component.objects.filter(organisation=pending.organisation, pk__in=announcement.component_ids)
+    components = Component.objects.active().filter(organisation=pending.organisation, pk__in=announcement.component_ids)
     is_component_missing = components.count() != len(announcement.component_ids)
     if announcement.ends_at <= timezone.now() or is_component_missing:
         raise ApplicationError(
-            "The maintenance window has passed or a component was removed from the status page. Nothing was "
+            "The maintenance window has passed or a component is no longer on the status page. Nothing was "
             "published. Create a new announcement."
         )
 

@@ -25,14 +25,20 @@ class MaintenanceCalendar:
     past: Sequence[Maintenance] = ()
 
 
-def get_calendar(organisation_id: UUID, now: datetime, *, since: datetime) -> MaintenanceCalendar:
-    """Return the organisation's maintenance that ends after `since`. Two queries."""
-    components = MaintenanceComponent.objects.select_related("component").order_by(
-        "component__position", "component__name"
-    )
+def build_component_prefetch() -> Prefetch[str]:
+    """Limit a maintenance's `components.all()` to the announced ones, in the status page's order."""
+    links = MaintenanceComponent.objects.announced().select_related("component")
+    return Prefetch("components", links.order_by("component__position", "component__name"))
+
+
+def get_calendar(
+    organisation_id: UUID, now: datetime, *, since: datetime, include_withdrawn: bool = False
+) -> MaintenanceCalendar:
+    """Return the maintenance that ends after `since`. It is withdrawn if it has no component left. Two queries."""
     queryset = Maintenance.objects.filter(organisation_id=organisation_id, ends_at__gte=since)
-    queryset = queryset.select_related("organisation", "window")
-    latest_first = list(queryset.prefetch_related(Prefetch("components", components)).order_by("-starts_at"))
+    queryset = queryset.select_related("organisation", "window").prefetch_related(build_component_prefetch())
+    maintenances = queryset.order_by("-starts_at")
+    latest_first = [maintenance for maintenance in maintenances if include_withdrawn or maintenance.components.all()]
     earliest_first = list(reversed(latest_first))
     return MaintenanceCalendar(
         in_progress=[maintenance for maintenance in earliest_first if maintenance.stage(now) == "under_way"],

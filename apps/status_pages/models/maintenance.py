@@ -50,9 +50,18 @@ class Maintenance(OrganisationRow):
         return "under_way" if now < self.ends_at else "over"
 
 
+class MaintenanceComponentQuerySet(models.QuerySet["MaintenanceComponent"]):
+    def announced(self) -> "MaintenanceComponentQuerySet":
+        """Exclude components archived before the maintenance ended. Maintenance with none left is not announced."""
+        is_active = Q(component__environment__archived_at=None)
+        return self.filter(is_active | Q(component__environment__archived_at__gte=F("maintenance__ends_at")))
+
+
 class MaintenanceComponent(OrganisationRow):
     maintenance = TenantForeignKey(Maintenance, on_delete=models.CASCADE, related_name="components")
     component = TenantForeignKey("status_pages.Component", on_delete=models.CASCADE, related_name="maintenance_links")
+
+    objects = MaintenanceComponentQuerySet.as_manager()
 
     class Meta:
         db_table = "communications_maintenancepart"

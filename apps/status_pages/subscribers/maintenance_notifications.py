@@ -14,8 +14,9 @@ from django.urls import reverse
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.status_pages import status_labels
-from apps.status_pages.maintenance.calendar import format_announcement
+from apps.deployments import events as deployment_events
+from apps.status_pages import events, status_labels
+from apps.status_pages.maintenance.calendar import build_component_prefetch, format_announcement
 from apps.status_pages.models import (
     Maintenance,
     NotifiedRecipient,
@@ -33,8 +34,19 @@ from apps.status_pages.subscribers.past_recipients import (
     get_destinations,
     list_past_recipients,
 )
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 MAX_END_AGE = timedelta(days=1)
+COMPONENT_EVENTS = (
+    events.PAGE_CHANGED,
+    events.PAGE_OPENED,
+    events.PAGE_CLOSED,
+    deployment_events.ENVIRONMENT_ARCHIVED,
+    deployment_events.ENVIRONMENT_RESTORED,
+    deployment_events.SERVICE_ARCHIVED,
+    deployment_events.SERVICE_RESTORED,
+)
 
 WITHDRAWN = Notice(NotifiedStatus.WITHDRAWN, status_labels.WITHDRAWN, status_labels.MAINTENANCE_WITHDRAWN_BODY)
 CANCELLED = Notice(NotifiedStatus.ENDED, status_labels.MAINTENANCE_CANCELLED, status_labels.MAINTENANCE_CANCELLED_BODY)
@@ -64,23 +76,34 @@ def notify_past_recipients() -> int:
     return sum(process_each(get_maintenance_to_reconcile().values_list("pk", flat=True), _reconcile))
 
 
+@event_handler("follow maintenance components", *COMPONENT_EVENTS)
+def follow_components(event: Event) -> None:
+    """Withdraw unfinished maintenance from recipients whose components are gone, and announce it again on a restore."""
+    unfinished = Maintenance.objects.filter(organisation=event.organisation_id, cancelled_at=None, ends_at__gt=Now())
+    for maintenance_id in unfinished.order_by("pk").values_list("pk", flat=True):
+        _reconcile(maintenance_id)
+
+
 @transaction.atomic
 def _reconcile(maintenance_id: UUID) -> int:
     """Bring every recipient up to date on planned maintenance. Return the number of messages queued."""
-    lockable_rows = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
-    maintenance = lockable_rows.filter(pk=maintenance_id).first()
-    if maintenance is None:  # locked by another transaction
-        return 0
+    lockable_rows = Maintenance.objects.select_for_update(of=("self",)).select_related("organisation")
+    maintenance = lockable_rows.prefetch_related(build_component_prefetch()).get(pk=maintenance_id)
     final_notice = _get_final_notice(maintenance)  # CANCELLED, ENDED, or None if it is still going ahead
     is_revised = maintenance.notified_revision != maintenance.revision
-    if not is_revised and not final_notice:
-        return 0
     Maintenance.objects.filter(pk=maintenance.pk).update(notified_revision=maintenance.revision)
-    recipients: list[Recipient] = [*_get_recipients(maintenance), *_list_routes(maintenance)] if is_revised else []
+    recipients: list[Recipient] = []
+    if maintenance.components.all():  # without any, it does not concern even those who follow everything
+        recipients = [*_get_recipients(maintenance), *_list_routes(maintenance)]
+    current_destinations = get_destinations(recipients)
+    if not is_revised:  # only those from whom it was withdrawn need the announcement again
+        withdrawn = [past for past in list_past_recipients(maintenance) if past.status == NotifiedStatus.WITHDRAWN]
+        recipients = [past.recipient for past in withdrawn if past.destination in current_destinations]
 
-    # Announce the new revision, provided that the status page is public.
+    # Announce it, provided that the status page is public.
     queued_count = 0
-    if recipients and StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
+    has_news = is_revised or not final_notice
+    if has_news and recipients and StatusPage.objects.filter(organisation=maintenance.organisation, open=True).exists():
         status = NotifiedStatus.ENDED if final_notice else NotifiedStatus.AFFECTED
         message = _build_message(maintenance, has_ended=final_notice is ENDED)
         queued_count = send_message(maintenance, message, recipients, status, title=maintenance.title)
@@ -89,7 +112,6 @@ def _reconcile(maintenance_id: UUID) -> int:
     still_expecting = [past for past in list_past_recipients(maintenance) if past.status == NotifiedStatus.AFFECTED]
     if final_notice:
         return queued_count + send_notice(maintenance, final_notice, still_expecting)
-    current_destinations = get_destinations(recipients)
     no_longer_affected = [past for past in still_expecting if past.destination not in current_destinations]
     return queued_count + send_notice(maintenance, WITHDRAWN, no_longer_affected)
 
@@ -110,7 +132,7 @@ def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
 
 def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
     """Return the status page subscriptions that follow at least one affected component."""
-    affected_components = maintenance.components.values("component")
+    affected_components = maintenance.components.announced().values("component")
     queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
     queryset = queryset.filter(subscriptions.build_component_filter(affected_components), confirmed_at__isnull=False)
     return queryset.order_by("email")
@@ -118,7 +140,7 @@ def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
 
 def _list_routes(maintenance: Maintenance) -> list[Route]:
     """Return the notification rules that match the maintenance. A client's rules receive only incidents."""
-    services = maintenance.components.values("component__environment__service")
+    services = maintenance.components.announced().values("component__environment__service")
     candidates = Route.objects.filter(
         organisation_id=maintenance.organisation_id, retired_at=None, timing=RouteTiming.AT_ONCE
     )

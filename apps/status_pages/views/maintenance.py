@@ -5,7 +5,6 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.db.models import prefetch_related_objects
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.utils import timezone
@@ -44,8 +43,7 @@ def maintenance_list(request: Request) -> HttpResponse:
         form_context = {"form": form, "is_page_public": is_page_public}
         return render(request, "status_pages/new_maintenance.html", form_context, status=422 if form.errors else 200)
     now = timezone.now()
-    calendar = get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD)
-    prefetch_related_objects([*calendar.in_progress, *calendar.upcoming], "components__component__environment")
+    calendar = get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD, include_withdrawn=True)
     maintenances = [*calendar.in_progress, *calendar.upcoming, *calendar.past]
     context = {"calendar": calendar, "maintenances": maintenances, "is_page_public": is_page_public}
     return render(request, "status_pages/maintenance.html", context)
