@@ -1,7 +1,10 @@
-"""Audit event kinds for schema exemptions."""
+"""Audit event kinds for schema reads and exemptions."""
 
 from apps.timeline.event_kinds import register_event_kind
 
+SCHEMA_STATUS_CHANGED = register_event_kind(
+    "environment.schema_status_changed", "A schema read has a new result for {environment}.", verbose=True
+)
 EXEMPTION_RECORDED = register_event_kind(
     "schema_exemption.recorded", "{actor} recorded for {service} {environment} that {statement}: {reason}"
 )

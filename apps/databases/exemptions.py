@@ -28,7 +28,6 @@ from apps.deployments.locks import lock_environment
 from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.releases.targets.listeners import notify_target_listeners
 from apps.timeline.audit_log import record_event
 
 EXEMPTION_CHANGE_KIND = "schema.exemption"
@@ -110,7 +109,6 @@ def revoke_exemption(exemption: SchemaExemption, *, by: Actor) -> None:
     deleted_count, _ = SchemaExemption.objects.filter(pk=exemption.pk).delete()
     if deleted_count:
         record_event(events.EXEMPTION_REVOKED, environment, by=by, **_get_event_details(exemption))
-        notify_target_listeners([environment.pk])
 
 
 def _build_exemption(environment: Environment, request: ExemptionRequest, by: Actor) -> SchemaExemption:
@@ -192,7 +190,6 @@ def _save(exemption: SchemaExemption) -> None:
     exemption.save()
     details = _get_event_details(exemption)
     record_event(events.EXEMPTION_RECORDED, exemption.environment, by=exemption.created_by, **details)
-    notify_target_listeners([exemption.environment_id])
 
 
 def _get_event_details(exemption: SchemaExemption) -> dict[str, Any]:

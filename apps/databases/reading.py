@@ -24,7 +24,7 @@ from apps.core.task_isolation import (
     run_phases,
     start_thread,
 )
-from apps.databases import baselines, observed_changes, schedule, snapshots
+from apps.databases import baselines, events, observed_changes, schedule, snapshots
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key
@@ -34,7 +34,7 @@ from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.targets.listeners import notify_target_listeners
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError, SupportsCatalogue
 from rollback_portal.sdk.contract import ErrorCategory, ProviderError
@@ -159,9 +159,9 @@ def _store_success(
     reading: SchemaReading,
     updates: dict[UUID, BaselineUpdate],
 ) -> None:
-    """Store the source's current schema, release its lease, and notify listeners of the affected environments.
+    """Store the source's current schema, release its lease, and record an event for each affected environment.
 
-    `updates` is keyed by environment ID. The caller must already have stored the schema comparisons for the listeners.
+    `updates` is keyed by environment ID. The caller must already have stored the schema comparisons.
     """
     source = lease.row
     delays = [REFRESH_INTERVAL, schedule.get_gate_read_delay(source)]
@@ -184,14 +184,14 @@ def _store_success(
     is_same_schema = source.snapshot_id == reading.snapshot_id and source.database_key == reading.database_key
     has_recovered = source.failure_count > 0
     if is_same_schema and not has_recovered and not source.was_read_before_gate:
-        notify_target_listeners([pk for pk, update in updates.items() if update.has_changed])
+        _record_change(environments.filter(pk__in=[pk for pk, update in updates.items() if update.has_changed]))
     else:
-        notify_target_listeners([environment.pk for environment in environments])
+        _record_change(environments)
 
 
 @transaction.atomic
 def _store_failure(lease: Lease[SchemaSource], environments: QuerySet[Environment], error: Exception) -> None:
-    """Store the error and schedule a retry with backoff. Notify listeners if the database's state has changed."""
+    """Store the error and schedule a retry with backoff. Record an event if the database's state has changed."""
     source = lease.row
     is_rate_limited = isinstance(error, ProviderError) and error.category is ErrorCategory.RATE_LIMIT
     delay = BACKOFF.get_delay(source.failure_count + 1, MAX_WAIT_SECONDS if is_rate_limited else None)
@@ -205,4 +205,9 @@ def _store_failure(lease: Lease[SchemaSource], environments: QuerySet[Environmen
     is_stored = schedule.release(lease, delay=delay, **fields)
     # `source` still holds the values from before this read.
     if is_stored and (source.failure_count == 0 or source.is_unreachable != is_unreachable):
-        notify_target_listeners([environment.pk for environment in environments])
+        _record_change(environments)
+
+
+def _record_change(environments: QuerySet[Environment]) -> None:
+    for environment in environments:
+        record_event(events.SCHEMA_STATUS_CHANGED, environment, by=SYSTEM, environment=str(environment))

@@ -111,6 +111,12 @@ ROLLBACK_MARK_WITHDRAWN = register_event_kind(
     "deployment.rollback_mark_withdrawn",
     "{version} no longer counts as rolled back in {service} {environment}, because {rollback} did not help.",
 )
+HOST_STATUS_CHANGED = register_event_kind(
+    "environment.host_status_changed", "A host error or a rollout began or ended in {environment}.", verbose=True
+)
+TARGETS_CHANGED = register_event_kind(
+    "environment.targets_changed", "The rollback targets of {environment} changed.", verbose=True
+)
 CONNECTION_MARKED_SEPARATE = register_event_kind(
     "production.separated", "{actor} marked “{connection}” as separate from production."
 )

@@ -40,6 +40,9 @@ RUNNER_ENROLLED = register_event_kind("runner.enrolled", "The runner “{name}�
 RUNNER_REVOKED = register_event_kind("runner.revoked", "{actor} revoked the runner “{name}”.")
 RUNNER_DISCONNECTED = register_event_kind("runner.disconnected", "The runner “{name}” is offline.")
 RUNNER_RECONNECTED = register_event_kind("runner.reconnected", "The runner “{name}” is online again.")
+RUNNER_INVENTORY_CHANGED = register_event_kind(
+    "runner.inventory_changed", "The runner “{name}” reported a new configuration.", verbose=True
+)
 RUNNER_KEYS_REENCRYPTED = register_event_kind(
     "runner.keys_reencrypted", "{actor} re-encrypted {count} runner secrets with a newer key."
 )

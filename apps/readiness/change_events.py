@@ -13,6 +13,7 @@ from django.db.models import Model, Q, QuerySet
 from apps.accounts import events as account_events
 from apps.approvals import events as approval_events
 from apps.chat import events as chat_events
+from apps.databases import events as database_events
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.detection import events as detection_events
@@ -45,6 +46,7 @@ RELEASE_EVENTS = (
     deployment_events.WENT_LIVE,
     deployment_events.OBSERVED_LIVE,
     deployment_events.LIVE_AFTER_RUN,
+    deployment_events.ROLLOUT_STALLED,
     deployment_events.LOCAL_ROLLBACK_REPORTED,
     deployment_events.VERIFIED,
     deployment_events.VERIFICATION_FAILED,
@@ -90,6 +92,9 @@ CONFIGURATION_EVENTS = (
     provider_events.RUNNER_CHANGED,
     provider_events.RUNNER_ENROLLED,
     provider_events.RUNNER_REVOKED,
+    provider_events.RUNNER_DISCONNECTED,
+    provider_events.RUNNER_RECONNECTED,
+    provider_events.RUNNER_INVENTORY_CHANGED,
     playbook_events.PUBLISHED,
     playbook_events.SHIPPED,
     playbook_events.CONFIRMED,
@@ -131,6 +136,13 @@ APPROVER_EVENTS = (
     status_page_events.ROUTE_CREATED,
     status_page_events.ROUTE_RETIRED,
 )
+TARGET_EVENTS = (
+    deployment_events.HOST_STATUS_CHANGED,
+    deployment_events.TARGETS_CHANGED,
+    database_events.SCHEMA_STATUS_CHANGED,
+    database_events.EXEMPTION_RECORDED,
+    database_events.EXEMPTION_REVOKED,
+)
 MARK_KINDS = frozenset(kind.name for kind in MARK_EVENTS)
 SCOPED_MODELS = (Environment, Deployment, Service, Incident, Rollback, Drill, Connection, Runner)
 
@@ -139,6 +151,11 @@ SCOPED_MODELS = (Environment, Deployment, Service, Incident, Rollback, Drill, Co
 def request_checks(events: Sequence[Event]) -> None:
     changed_ids = _list_changed_environment_ids(events)
     _request_rechecks(events[0].organisation_id, changed_ids, dependent=_filter_dependent_environments(events))
+
+
+@event_batch_handler("recheck rollback targets", *TARGET_EVENTS)
+def recheck_targets(events: Sequence[Event]) -> None:
+    rechecks.request_recheck_if_started(_list_subject_ids(events, Environment))
 
 
 def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:

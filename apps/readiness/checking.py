@@ -16,7 +16,7 @@ from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.deployments.archive_guard import ArchivedError
 from apps.deployments.models import Environment
-from apps.readiness import evaluation, permissions, polled_inputs, rechecks
+from apps.readiness import evaluation, permissions, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.notifications.tracking import track_problems
 from apps.readiness.results import CheckResult, ReadinessState, get_worst_state
@@ -38,7 +38,6 @@ class CheckStart:
     """What a check covers. It is read before anything else, so that a change during the check causes another one."""
 
     started_at: datetime
-    inputs_hash: str
     last_requested_at: datetime | None
 
 
@@ -82,9 +81,9 @@ def run_check(environment: Environment, *, is_requested: bool = False) -> None:
 
 
 def _read_start(environment: Environment) -> CheckStart:
-    """Record the time, the hash of the polled state and the latest recheck request as they are before a check."""
-    row = polled_inputs.annotate_current_hash(EnvironmentReadiness.objects.filter(environment=environment)).get()
-    return CheckStart(database_now(), row.current_hash, row.last_requested_at)
+    """Record the time and the latest recheck request as they are before a check."""
+    row = EnvironmentReadiness.objects.get(environment=environment)
+    return CheckStart(database_now(), row.last_requested_at)
 
 
 def _enforce_rate_limit(environment: Environment) -> None:
@@ -118,7 +117,6 @@ def _store(environment: Environment, results: Sequence[CheckResult], start: Chec
     row.state = get_worst_state(results)
     row.results = serialize_results(dated_results)
     row.checked_at = start.started_at
-    row.inputs_hash = start.inputs_hash
     row.inputs_checked_at = now
 
     # This check satisfies only the recheck requests from before it started.

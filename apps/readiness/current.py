@@ -112,7 +112,7 @@ def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownRea
         return UnknownReason.NOT_CHECKED
     if not row.results:
         return UnknownReason.CHECK_FAILED
-    # Workers renew `inputs_checked_at` while the environment is unchanged. `first_requested_at` is a pending recheck.
+    # Workers renew `inputs_checked_at` while they are running. `first_requested_at` is a pending recheck.
     was_confirmed_recently = is_recent(row.inputs_checked_at, now, MAX_UNMONITORED_TIME)
     if not was_confirmed_recently:
         return UnknownReason.RECHECK_OVERDUE if row.first_requested_at else UnknownReason.NOT_MONITORED

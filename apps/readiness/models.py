@@ -18,8 +18,8 @@ class EnvironmentReadiness(OrganisationRow):
     results = models.JSONField(default=list)  # see `stored_results`
     check_records = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # of the playbook
     checked_at = models.DateTimeField(null=True)  # when the stored check started
-    inputs_hash = models.CharField(max_length=64, blank=True)  # see `polled_inputs`
-    inputs_checked_at = models.DateTimeField(null=True)
+    inputs_hash = models.CharField(max_length=64, blank=True)  # unused; the previous version reads it during an upgrade
+    inputs_checked_at = models.DateTimeField(null=True)  # when a worker was last following changes
     due_at = models.DateTimeField()
     # The first and the latest recheck request that the stored check does not cover.
     first_requested_at = models.DateTimeField(null=True)

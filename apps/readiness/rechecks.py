@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TypeAlias
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce, Least, Now
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch
-from apps.deployments.models import Environment
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.readiness.models import EnvironmentReadiness
 
 EnvironmentIds: TypeAlias = "Iterable[UUID] | QuerySet[Any, Any]"
 
 DEBOUNCE_DELAY = timedelta(seconds=5)
 MAX_DEBOUNCE_DELAY = timedelta(seconds=30)
+HEARTBEAT_INTERVAL = timedelta(seconds=30)
 HAS_STARTED = Q(checked_at__isnull=False) | Q(lease_expires_at__isnull=False)  # its first check
 
 
@@ -54,6 +55,36 @@ def schedule_new_environments() -> int:
     environment_ids = list(get_new_environments().values_list("pk", flat=True))
     new_rows = process_batch(environment_ids, create_missing_rows)
     return len(new_rows)
+
+
+def get_unconfirmed_rows() -> QuerySet[EnvironmentReadiness]:
+    """Return the checked rows whose heartbeat is due, or dated in the future by a clock jump."""
+    recent = (Now() - HEARTBEAT_INTERVAL, Now() + HEARTBEAT_INTERVAL)
+    return _get_monitored_rows().exclude(inputs_checked_at__range=recent)
+
+
+@periodic_task("confirm readiness results", interval_seconds=15, due=[get_unconfirmed_rows], max_skip_seconds=None)
+def confirm_results() -> None:
+    """Record that a worker is following changes. It covers all rows, so that they fall due together."""
+    process_batch(list(_get_monitored_rows().values_list("pk", flat=True)), _confirm_rows)
+
+
+@transaction.atomic
+def _confirm_rows(row_ids: Sequence[UUID]) -> list[UUID]:
+    rows = EnvironmentReadiness.objects.filter(pk__in=row_ids)
+    unlocked_ids = list(rows.select_for_update(no_key=True, skip_locked=True).values_list("pk", flat=True))
+    EnvironmentReadiness.objects.filter(pk__in=unlocked_ids).update(inputs_checked_at=Now())
+    return unlocked_ids
+
+
+def _get_monitored_rows() -> QuerySet[EnvironmentReadiness]:
+    """Return the checked rows, except those with a polled failure that no check has covered, so that they go stale."""
+    links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"))
+    has_new_outage = Exists(links.filter(connection__runner__outage_noticed_at__gt=OuterRef("checked_at")))
+    has_host_error = Exists(Environment.objects.filter(pk=OuterRef("environment"), host_report__problem__regex="."))
+    awaits_urgent_check = Q(first_requested_at__isnull=False, is_urgent=True)
+    rows = EnvironmentReadiness.objects.filter(environment__archived_at=None, checked_at__isnull=False)
+    return rows.exclude(awaits_urgent_check & (has_new_outage | has_host_error))
 
 
 def reschedule_after_clock_jump(now: datetime) -> None:

@@ -1,4 +1,4 @@
 """Imports the modules that declare this app's periodic tasks, so that the worker finds them."""
 
-from apps.readiness import polled_inputs, rechecks, scheduler
+from apps.readiness import rechecks, scheduler
 from apps.readiness.notifications import dispatch

@@ -24,7 +24,7 @@ from apps.deployments.models import Deployment, Environment, EnvironmentConnecti
 from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.readiness import checking, polled_inputs, rechecks
+from apps.readiness import checking, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets import image_checks, image_lookup
 from apps.releases.targets import probe as target_probe
@@ -215,8 +215,6 @@ def _create_environments(simulators: Simulators, server_url: str, count: int) ->
     monitoring.copy_environment(Environment.objects.get(), count - 1)
     rechecks.schedule_new_environments()
     EnvironmentReadiness.objects.update(throttled_until=Now() + DAY, checked_at=Now(), inputs_checked_at=Now())
-    for row in polled_inputs.annotate_current_hash(EnvironmentReadiness.objects.all()):
-        EnvironmentReadiness.objects.filter(pk=row.pk).update(inputs_hash=row.current_hash)
 
 
 def _measure_hourly_cpu(stack: BenchmarkStack, seconds: float) -> float:

@@ -15,7 +15,6 @@ from apps.approvals.rules import procedures
 from apps.core.hooks import HookList, RequiredHook
 from apps.incidents import next_step
 from apps.providers.connections import changes
-from apps.releases.targets import listeners
 from apps.releases.tracking import release_changes
 from apps.timeline.live import stream
 
@@ -39,7 +38,6 @@ def change_connection() -> None:
         (changes._tracker, change_connection),
         (procedures._provider, lambda: procedures.list_procedures(uuid4())),
         (release_changes._cause_resolver, lambda: release_changes.find_cause(ROW, ROW)),
-        (listeners._listener, lambda: listeners.notify_target_listeners([uuid4()])),
         (next_step._resolution_blocker, lambda: next_step.get_resolution_block_reason(ROW)),
     ],
     ids=lambda value: value.name if isinstance(value, RequiredHook) else "call",

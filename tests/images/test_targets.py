@@ -17,6 +17,7 @@ from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.image_checks import check_due_images, get_due_deployments
 from apps.releases.targets.image_lookup import ImageLookup
 from apps.releases.targets.probe import probe_targets
+from apps.timeline.consumers import consume_events
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.capabilities.images import RateLimitedError
 from rollback_portal.sdk.image_names import parse_image
@@ -55,6 +56,7 @@ def test_deleting_the_previous_image_on_release_is_reported_before_the_incident(
 
     registry.delete(repository, previous)
     shop.run_next_checks()
+    consume_events()
     assert EnvironmentReadiness.objects.get().first_requested_at, "the background check asks for an evaluation"
     run_check(shop.environment)
     readiness = shop.client.get(f"/api/v1{READINESS_PATH}").json()

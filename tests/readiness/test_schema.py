@@ -13,6 +13,7 @@ from apps.readiness.context import CheckContext
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.tracking.host_polling import poll_now
 from apps.releases.tracking.merging import merge_deployments
+from apps.timeline.consumers import consume_events
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.databases.conftest import (
@@ -148,8 +149,10 @@ def test_additive_sqlx_migration_is_reported_before_the_incident(postgres, provi
 
     postgres.migrate(f"{ADD_COUPON}; {SQLX_ENTRY.format(2)}")
     release("v3.1.0", migrations=[{"id": "2", "kind": "additive", "reversible": True}])
+    consume_events()
     EnvironmentReadiness.objects.update(first_requested_at=None, last_requested_at=None)
     reading.read_due()
+    consume_events()
     assert EnvironmentReadiness.objects.get().last_requested_at
     check = get_schema_check()
     assert check["state"] == "at_risk"

@@ -12,9 +12,10 @@ from django.db.models.functions import Concat, Length, Now
 
 from apps.core.clock import clock_timestamp
 from apps.core.exceptions import NotFoundError
-from apps.providers import encryption
+from apps.providers import encryption, events
 from apps.providers.models import JobState, Runner, RunnerJob
 from apps.providers.runners import jobs, late_results, messages
+from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.runners import JobKind
 
 GRANT_WAIT_SECONDS = 5.0
@@ -33,10 +34,15 @@ def get_job(runner: Runner, job_id: UUID) -> RunnerJob:
 
 def record_heartbeat(runner: Runner, poll: messages.Poll) -> None:
     """Store that the runner is online, and what it has reported about itself."""
-    reported = {"hostname": poll.hostname, "version": poll.version, "inventory": poll.inventory}
+    reported = {"hostname": poll.hostname, "version": poll.version}
     changes = {name: value for name, value in reported.items() if getattr(runner, name) != value}
     # Matching on the token hash skips the update if the token was revoked during this request.
-    Runner.objects.filter(pk=runner.pk, token_hash=runner.token_hash).update(last_seen_at=Now(), **changes)
+    runners = Runner.objects.filter(pk=runner.pk, token_hash=runner.token_hash)
+    if runner.inventory != poll.inventory:
+        with transaction.atomic():
+            if runners.exclude(inventory=poll.inventory).update(inventory=poll.inventory):
+                record_event(events.RUNNER_INVENTORY_CHANGED, runner, by=SYSTEM, name=runner.name)
+    runners.update(last_seen_at=Now(), **changes)
 
 
 def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> dict[str, object] | None:

@@ -61,7 +61,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     unreadable_database = verdict.evidence.failing_database if verdict.evidence else None
     has_known_incompatibility = not verdict.is_satisfied
     if has_known_incompatibility:
-        deduplication_key = _get_incompatibility_cause(environment, current_deployment)
+        deduplication_key = get_incompatibility_cause(environment, current_deployment)
         repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
         fix = Fix(repair_fix if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
@@ -80,7 +80,7 @@ def _describe(verdict: SchemaVerdict) -> str:
     return f"{verdict.because} {describe_read_time(verdict.evidence)}".strip()
 
 
-def _get_incompatibility_cause(environment: Environment, current_deployment: Deployment | None) -> str:
+def get_incompatibility_cause(environment: Environment, current_deployment: Deployment | None) -> str:
     """Return a deduplication key, so that an incompatibility is notified once for each release that goes live."""
     # A deployment's own ID can change when duplicates are merged, so prefer the record of when it first went live.
     first_time_live = current_deployment.live_periods.order_by("started_at").first() if current_deployment else None

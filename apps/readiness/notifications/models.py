@@ -25,6 +25,7 @@ class Problem(OrganisationRow):
     state_since = models.DateTimeField()
     confirmed_state = models.CharField(max_length=12, choices=ReadinessState, default=ReadinessState.READY)
     needs_notification = models.BooleanField(default=False)
+    summary_due_at = models.DateTimeField(null=True)  # set while a change waits for the daily summary
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["environment", "cause"], name="one_problem_per_cause")]
@@ -47,6 +48,9 @@ class NotifiedCause(OrganisationRow):
     message = models.TextField()
     environment_ids = ArrayField(models.UUIDField())  # all that the cause has affected for this recipient
     notified_at = models.DateTimeField()
+    check_name = models.CharField(max_length=20, blank=True, default="", db_default="")
+    resolves_in_summary = models.BooleanField(default=False, db_default=False)
+    summary_due_at = models.DateTimeField(null=True)  # set while its resolution waits for the daily summary
 
     class Meta:
         constraints = [

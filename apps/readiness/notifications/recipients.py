@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from uuid import UUID
 
 from apps.accounts.models import Person
@@ -51,6 +52,13 @@ class Audience:
         if problem.check_name == CheckName.SCHEMA and environment.live:
             candidates += list_authors(environment.live)
         return [recipient for recipient in dict.fromkeys(candidates) if self.may_see(recipient, environment)]
+
+    def group_by_recipient(self, problems: Sequence[Problem]) -> dict[Recipient, list[Problem]]:
+        problems_by_recipient: dict[Recipient, list[Problem]] = defaultdict(list)
+        for problem in problems:
+            for recipient in self.list_recipients(problem):
+                problems_by_recipient[recipient].append(problem)
+        return problems_by_recipient
 
     def gets_outage_message(self, recipient: Recipient, cause: str) -> bool:
         """Return True if `cause` is a runner outage that this recipient already hears about in a separate message."""

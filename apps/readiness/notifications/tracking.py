@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
+from apps.deployments.events import ENVIRONMENT_ARCHIVED, SERVICE_ARCHIVED
 from apps.readiness import rechecks
 from apps.readiness.notifications.masking import FailingResult, is_masked_by
 from apps.readiness.notifications.models import Problem
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import StoredCheck
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 CONFIRMATION_DELAY = timedelta(minutes=1)
 UNKNOWN_CONFIRMATION_DELAY = timedelta(minutes=30)  # outlasts most provider outages
@@ -39,6 +42,14 @@ def track_problems(check: StoredCheck) -> None:
     for problem in (*failing_problems, *passing_problems):
         _confirm_or_schedule(problem, check)
         problem.save()
+
+
+@event_handler("close archived readiness problems", ENVIRONMENT_ARCHIVED, SERVICE_ARCHIVED)
+def close_archived_problems(event: Event) -> None:
+    """Hand the problems of archived environments to the next dispatch, because no check will resolve them."""
+    archived = Problem.objects.filter(organisation=event.organisation_id, environment__archived_at__isnull=False)
+    locked_ids = archived.select_for_update(of=("self",)).order_by("pk").values("pk")
+    Problem.objects.filter(pk__in=locked_ids).update(needs_notification=True)
 
 
 def _get_failures_by_cause(results: Sequence[CheckResult]) -> dict[str, CheckResult]:

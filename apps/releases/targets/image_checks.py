@@ -33,8 +33,8 @@ from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS
 from apps.releases.targets.eligibility import filter_default_targets
 from apps.releases.targets.image_lookup import ROUTINE_INTERVAL, ImageLookup, supports_image_checks
-from apps.releases.targets.listeners import notify_target_listeners
 from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.poll_events import record_targets_change
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.images import ContainerImage
@@ -175,7 +175,7 @@ def _fetch_live(environment: Environment) -> Deployment | None:
 
 
 def _check_deployments(lookup: ImageLookup, deployments: QuerySet[Deployment]) -> None:
-    """Check the deployments' images, and notify the rollback target listeners if any state has changed."""
+    """Check the deployments' images, and record an event if any state has changed."""
     live = _fetch_live(lookup.environment)
     has_changed = False
     for deployment in deployments.order_by("-deployed_at"):
@@ -185,7 +185,7 @@ def _check_deployments(lookup: ImageLookup, deployments: QuerySet[Deployment]) -
         if report and previous_report and report.state != previous_report.state:  # a first result is not a change
             has_changed = True
     if has_changed:
-        notify_target_listeners([lookup.environment.pk])
+        record_targets_change(lookup.environment)
 
 
 def _check_deployment(

@@ -17,10 +17,10 @@ from apps.releases.targets.candidates import MAX_ELIGIBLE_TARGETS, MAX_RECENT_TA
 from apps.releases.targets.eligibility import filter_default_targets
 from apps.releases.targets.hosted_releases import remember_importable
 from apps.releases.targets.image_checks import store_images
-from apps.releases.targets.listeners import notify_target_listeners
 from apps.releases.tracking import poll_schedule
 from apps.releases.tracking.host import HostReport, fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report
+from apps.releases.tracking.poll_events import record_targets_change
 from apps.releases.tracking.variable_fingerprints import sync_variables
 
 DUE_FIELD = "next_targets_poll_at"
@@ -111,7 +111,7 @@ def _store_results(environment: Environment, host_report: HostReport) -> None:
         deployment.usable != previous_availability[deployment.pk] for deployment in deployments
     )
     if have_images_changed or has_availability_changed:
-        notify_target_listeners([environment.pk])
+        record_targets_change(environment)
 
     # Set `checked_at` last, so that an old result never appears to be freshly checked.
     Deployment.objects.filter(pk__in=[deployment.pk for deployment in deployments]).update(

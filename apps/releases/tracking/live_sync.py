@@ -34,6 +34,7 @@ from apps.releases.tracking.discovery import get_or_create_release, store_previo
 from apps.releases.tracking.host import UNFIT_KEY, HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.pin_sync import get_pending_pin_reference, record_blocked_deployment, sync_pin
+from apps.releases.tracking.poll_events import HOST_EVENT_KEY, get_host_status, record_host_change
 from apps.releases.tracking.release_changes import (
     Sighting,
     apply_sighting,
@@ -79,8 +80,10 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
         return locked_env
 
     had_problem = bool(locked_env.live_problem)
+    previous_status = get_host_status(locked_env)
     _store_host_report(locked_env, report)
     if report.problem or report.live is None:
+        record_host_change(locked_env, previous_status)
         return locked_env
 
     confirm_deployments(locked_env, report)
@@ -95,6 +98,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     _sync_pin(locked_env, report)
     _discover_blocked_releases(locked_env, report)
     record_blocked_deployment(locked_env, report)
+    record_host_change(locked_env, previous_status)
     return locked_env
 
 
@@ -109,7 +113,10 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
             manual_promotion = report.live.by_hand
         if manual_promotion is None:  # unknown, so keep the stored value
             manual_promotion = environment.host_report.get("by_hand")
-        environment.host_report = serialize_host_report(report, environment.host_report) | {"by_hand": manual_promotion}
+        retained = {"by_hand": manual_promotion}
+        if HOST_EVENT_KEY in environment.host_report:
+            retained[HOST_EVENT_KEY] = environment.host_report[HOST_EVENT_KEY]
+        environment.host_report = serialize_host_report(report, environment.host_report) | retained
     environment.save(update_fields=["host_report"])
 
 

@@ -23,6 +23,7 @@ from apps.releases.tracking.live_release import (
     record_went_live,
     set_live,
 )
+from apps.releases.tracking.poll_events import record_targets_change
 from apps.timeline.audit_log import SYSTEM, record_event
 
 
@@ -116,7 +117,7 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
 def _set_observed_live(
     environment: Environment, previous: Deployment | None, sighting: Sighting, cause: ReleaseCause
 ) -> None:
-    """Make the reported deployment live, and write an audit event unless it is the same release as `previous`."""
+    """Make the reported deployment live, and write an audit event, which is verbose if the release is the same."""
     deployment = sighting.deployment
     was_known_only_from_url_or_ci = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
     is_first_host_report = sighting.source == SOURCE_HOST and was_known_only_from_url_or_ci
@@ -127,6 +128,8 @@ def _set_observed_live(
     )
     if previous is None or not _is_same_release_again(previous, deployment, is_first_report=is_first_report):
         _record_change(sighting, previous, cause)
+    elif previous != deployment:
+        record_targets_change(environment)
 
 
 def _update_rolled_back_marks(

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import UTC, time, timedelta
 
 import pytest
 from django.utils import timezone
 
+from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.communications.incidents import routes
 from apps.deployments import archiving
+from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
 from apps.readiness import events
 from apps.readiness.checks.connection_problems import get_runner_cause
+from apps.readiness.checks.schema import get_incompatibility_cause
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.notifications import dispatch
-from apps.readiness.notifications.models import Problem
+from apps.readiness.notifications.models import NotifiedCause, Problem
 from apps.readiness.results import CheckName, ReadinessState
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
@@ -37,11 +41,25 @@ def _configure_email(monkeypatch, ada):
     monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
 
 
+@pytest.fixture(autouse=True)
+def _keep_summary_away(monkeypatch):
+    monkeypatch.setattr(dispatch, "SUMMARY_TIME", (timezone.now() + timedelta(hours=12)).time())
+
+
 def notify():
     """Run the periodic task, and return the notifications that it queued."""
     earlier_ids = list(Notification.objects.values_list("pk", flat=True))
     dispatch.notify_of_changes()
     return list(Notification.objects.exclude(pk__in=earlier_ids))
+
+
+def summarise(*, is_new_day=True):
+    """Let the summary fall due, and return the notifications that it queued."""
+    if is_new_day:
+        Notification.objects.filter(reason__startswith="readiness-summary:").delete()
+    for model in (Problem, NotifiedCause):
+        model.objects.exclude(summary_due_at=None).update(summary_due_at=timezone.now() - timedelta(days=1))
+    return notify()
 
 
 def create_chat(environment, channel):
@@ -79,12 +97,13 @@ def regions(production, store_check):
 def test_shared_cause_is_notified_once_and_again_when_it_is_resolved_everywhere(regions, persist, ada, sam, mallory):
     (failure,) = persist(regions[:2], REJECTED)
     assert failure.person == ada
-    assert failure.subject == "portal eu and portal production cannot be rolled back"
+    assert failure.subject == "portal eu and portal production cannot be rolled back (credentials)"
     assert "Replace the token." in failure.text
     assert persist(regions, REJECTED) == []
     assert persist(regions[:2]) == []
     (resolution,) = persist(regions[2:])
-    assert resolution.subject.endswith("resolved for portal eu, portal production and portal us")
+    assert "resolved for portal eu, portal production and portal us" in resolution.text
+    assert len(resolution.subject) < 80
     assert not Problem.objects.exists()
     assert len(persist(regions, REJECTED)) == 1
 
@@ -124,12 +143,14 @@ def test_first_check_is_a_silent_baseline(production, persist):
 
 @pytest.mark.parametrize("name", [CheckName.CREDENTIALS, CheckName.SCHEMA])
 def test_time_critical_risk_is_notified_even_from_the_first_check(production, persist, name):
-    (notification,) = persist([production], build_failure(name, ReadinessState.AT_RISK))
-    assert notification.subject == "A rollback of portal production is at risk"
+    assert persist([production], build_failure(name, ReadinessState.AT_RISK)) == []
+    (notification,) = summarise()
+    assert notification.subject == f"Daily summary: portal production rollback at risk ({name.label.lower()})"
 
 
 def test_expiry_is_notified_after_its_warning(regions, persist):
-    assert len(persist(regions, EXPIRING)) == 1
+    persist(regions, EXPIRING)
+    assert len(summarise()) == 1
     (notification,) = persist(regions, REJECTED)
     assert REJECTED.message in notification.text
 
@@ -151,18 +172,21 @@ def test_unknown_result_resolves_nothing_and_is_notified_only_if_it_lasts(region
     assert len(persist(regions, MISSING_IMAGE)) == 1
     assert persist(regions, UNREACHABLE_REGISTRY) == []
     advance(30)
-    (notification,) = persist(regions, UNREACHABLE_REGISTRY)
-    assert notification.subject.startswith("Rollback readiness is unknown")
+    assert persist(regions, UNREACHABLE_REGISTRY) == []
+    (notification,) = summarise()
+    assert "readiness unknown" in notification.subject
     assert MISSING_IMAGE.message not in notification.text
 
 
 def test_loss_of_the_target_does_not_resolve_a_schema_problem(regions, persist):
     incompatible = build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK, "schema", "A column was dropped.")
     no_target = build_failure(CheckName.TARGET, cause="no_target", message="No release qualifies.")
-    assert len(persist(regions, incompatible)) == 1
+    persist(regions, incompatible)
+    assert len(summarise()) == 1
     (notification,) = persist(regions, no_target)
     assert incompatible.message not in notification.text
-    (resolution,) = persist(regions)
+    assert len(persist(regions)) == 1
+    (resolution,) = summarise()
     assert incompatible.message in resolution.text
 
 
@@ -185,6 +209,8 @@ def test_flap_in_another_environment_does_not_keep_the_cause_open(regions, persi
 def test_archiving_closes_the_cause_silently(regions, persist, ada):
     assert len(persist(regions[1:2], REJECTED)) == 1
     archiving.archive_environment(regions[1], by=ada)
+    consume_events()
+    advance(3)
     assert notify() == []
     assert len(persist(regions[2:], REJECTED)) == 1
 
@@ -193,9 +219,10 @@ def test_author_is_told_of_a_schema_risk_only_in_visible_environments(regions, p
     author = create_scoped_person(regions[1], SEE, SEE_INTERNAL)
     for environment in regions:
         DeploymentFactory(environment=environment, author=author.email)
-    notifications = persist(regions, build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK))
+    persist(regions, build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK))
+    notifications = summarise()
     (subject,) = [notification.subject for notification in notifications if notification.person == author]
-    assert subject == "A rollback of portal eu is at risk"
+    assert subject == "Daily summary: portal eu rollback at risk (database schema)"
 
 
 def test_chat_is_told_only_of_its_own_environments_and_never_if_outsiders_read_it(production, persist, ada):
@@ -219,3 +246,44 @@ def test_offline_runner_is_left_to_the_outage_message(regions, persist):
     assert persist([production], offline) == []
     (resolution,) = persist([production])
     assert "resolved" in resolution.subject
+
+
+def test_summary_has_the_present_state_once_a_day(regions, persist):
+    stale = build_failure(CheckName.DRILL, ReadinessState.AT_RISK, "drill", "Never proven.")
+    assert persist(regions, EXPIRING, stale) == persist(regions, EXPIRING) == []
+    (summary,) = summarise()
+    assert EXPIRING.message in summary.text
+    assert stale.message not in summary.text
+    assert persist(regions) == summarise(is_new_day=False) == []
+    (resolution,) = summarise()
+    assert EXPIRING.message in resolution.text
+    assert persist(regions, stale) == persist(regions) == summarise() == []
+
+
+def test_summary_is_due_at_the_next_local_morning(regions, persist, monkeypatch):
+    monkeypatch.setattr(dispatch, "SUMMARY_TIME", time(9))
+    Organisation.objects.update(time_zone="Asia/Kolkata")
+    persist(regions[:1], EXPIRING)
+    due_at = Problem.objects.get().summary_due_at
+    assert due_at.astimezone(UTC).time() == time(3, 30)
+    assert timedelta() < due_at - timezone.now() <= timedelta(days=1)
+
+
+def test_flapping_cause_sends_three_messages_and_its_outcome_in_the_summary(regions, persist):
+    counts = [len(persist(regions[:1], *failures)) for failures in ([REJECTED], []) * 3]
+    assert counts == [1, 1, 1, 0, 0, 0]
+    (resolution,) = summarise()
+    assert resolution.subject == "Daily summary: portal production rollback problem resolved (credentials)"
+
+
+@pytest.mark.parametrize(("hours_live", "is_urgent"), [(0, True), (3, False)])
+def test_release_that_just_made_its_rollback_unsafe_is_notified_at_once(regions, persist, ada, hours_live, is_urgent):
+    environment = regions[1]
+    author = create_scoped_person(environment, SEE, SEE_INTERNAL)
+    release = DeploymentFactory(environment=environment, version="v2", author=author.email)
+    Environment.objects.update(live_since=timezone.now() - timedelta(hours=hours_live))
+    cause = get_incompatibility_cause(environment, release)
+    notifications = persist([environment], build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK, cause))
+    expected = dict.fromkeys((ada, author), "portal eu: release v2 made its rollback unsafe") if is_urgent else {}
+    assert {notification.person: notification.subject for notification in notifications} == expected
+    assert len(summarise()) == (0 if is_urgent else 2)

@@ -5,17 +5,18 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
-from django.db import connection, connections
+from django.db import connection, connections, transaction
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY
 from apps.core.api.problems import RateLimitError
-from apps.deployments.models import Environment
+from apps.deployments.events import HOST_STATUS_CHANGED
 from apps.providers.registry import list_providers
-from apps.readiness import change_events, checking, polled_inputs, rate_limits, rechecks, scheduler
+from apps.readiness import change_events, checking, rate_limits, rechecks, scheduler
 from apps.readiness.current import get_readiness
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rate_limits import Budget, HostingAccount
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events
 from apps.timeline.isolation import row_security
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -109,8 +110,9 @@ def test_change_to_one_environment_overtakes_a_bulk_change(evaluate, monkeypatch
     assert not EnvironmentReadiness.objects.filter(is_urgent=True).exists()
     EnvironmentReadiness.objects.exclude(environment=changed).update(due_at=timezone.now() - timedelta(hours=1))
     if change == "host error":
-        Environment.objects.filter(pk=changed.pk).update(host_report={"problem": "Vercel returned 401."})
-        polled_inputs.compare_inputs()
+        with transaction.atomic():
+            record_event(HOST_STATUS_CHANGED, changed, by=SYSTEM)
+        consume_events()
     elif change == "release":
         DeploymentFactory(environment=changed)
         consume_events()
@@ -130,7 +132,7 @@ def test_result_stays_valid_for_an_hour_after_a_bulk_change(evaluate, monkeypatc
 
     def get_state_after(minutes):
         advance_time(minutes=minutes)
-        polled_inputs.compare_inputs()
+        rechecks.confirm_results()
         return get_readiness(environments[0], FULL_VISIBILITY).state
 
     assert [get_state_after(59), get_state_after(2)] == ["ready", "unknown"]

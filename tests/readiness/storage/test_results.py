@@ -8,7 +8,7 @@ from django.db import IntegrityError
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
-from apps.readiness import checking, polled_inputs, rechecks
+from apps.readiness import checking, rechecks
 from apps.readiness.current import UnknownReason, get_readiness, get_readiness_by_environment
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.stored_results import parse_results
@@ -48,14 +48,14 @@ def test_result_turns_unknown_while_no_worker_runs_and_returns_with_one(environm
     readiness = read(environment)
     assert (readiness.state, readiness.unknown_reason) == ("unknown", UnknownReason.NOT_MONITORED)
     assert [check.state for check in readiness.checks] == ["unknown"]
-    polled_inputs.compare_inputs()
+    rechecks.confirm_results()
     assert read(environment).state == result.state
 
 
 def test_monitored_result_expires(environment):
     checking.run_check(environment)
     advance_time(hours=13)
-    polled_inputs.compare_inputs()
+    rechecks.confirm_results()
     assert read(environment).unknown_reason == UnknownReason.EXPIRED
 
 
@@ -65,7 +65,7 @@ def test_result_turns_unknown_when_a_recheck_is_overdue(environment):
     assert (read(environment).state, read(environment).is_recheck_pending) == ("ready", True)
     advance_time(minutes=11)
     rechecks.request_recheck([environment.pk])
-    polled_inputs.compare_inputs()
+    rechecks.confirm_results()
     assert read(environment).unknown_reason == UnknownReason.RECHECK_OVERDUE
 
 

@@ -1,6 +1,11 @@
 """What causes a recheck: audit events, and facts that polling stores."""
 
+from datetime import timedelta
+from types import SimpleNamespace
+
 import pytest
+from django.db import transaction
+from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.visibility import FULL_VISIBILITY
@@ -11,12 +16,14 @@ from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Environment
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as connections
+from apps.providers.models import Runner
+from apps.providers.runners import exchange, outages
 from apps.providers.runners.lifecycle import revoke_runner
-from apps.readiness import checking, polled_inputs, rechecks, scheduler
+from apps.readiness import checking, rechecks, scheduler
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.releases import marking
 from apps.releases.targets.probe import probe_targets
-from apps.releases.tracking import host_polling
+from apps.releases.tracking import host_polling, poll_events
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events, get_unread_logs
@@ -88,13 +95,13 @@ def test_change_requests_a_recheck_of_the_environments_that_it_affects(team, nam
 
 
 def test_nothing_is_due_while_nothing_changes(team):
-    modules = {module.__name__ for module in (polled_inputs, rechecks, scheduler)}
+    modules = {module.__name__ for module in (rechecks, scheduler)}
     tasks = [task for task in list_periodic_tasks() if task.function.__module__ in modules]
     due_query = DueQuery([task.due_conditions for task in tasks])
-    assert due_query.execute() == (False,) * len(modules)
+    assert due_query.execute() == (False,) * len(tasks)
     advance_time(minutes=1)
     assert sum(due_query.execute()) == 1
-    assert polled_inputs.compare_inputs() == 0
+    rechecks.confirm_results()
     assert not any(due_query.execute())
 
 
@@ -118,7 +125,7 @@ def test_archived_environment_is_not_checked_until_it_is_restored(environment, a
     environment.refresh_from_db()
     assert get_readiness(environment, FULL_VISIBILITY).unknown_reason == UnknownReason.ARCHIVED
     assert not scheduler.get_due_rows().exists()
-    assert not polled_inputs.get_due_rows().exists()
+    assert not rechecks.get_unconfirmed_rows().exists()
 
     archiving.restore_environment(environment, by=admin)
     consume_events()
@@ -127,28 +134,49 @@ def test_archived_environment_is_not_checked_until_it_is_restored(environment, a
     assert get_readiness(environment, FULL_VISIBILITY).state == "unknown"
 
 
-def compare_inputs():
-    advance_time(minutes=1)
-    polled_inputs.compare_inputs()
+def consume():
+    consume_events()
     return list_requested()
 
 
 def test_runner_that_goes_offline_or_returns_requests_a_recheck(team):
-    set_last_seen(team.runner, seconds_ago=10)
-    assert compare_inputs() == set()
-    for seconds_ago in (60, 0):
-        set_last_seen(team.runner, seconds_ago=seconds_ago)
-        assert compare_inputs() == {team.production}
-        checking.run_check(team.production)
-        assert compare_inputs() == set()
+    set_last_seen(team.runner, seconds_ago=200)
+    outages.track_outages()
+    with transaction.atomic():
+        outages.claim_outages(team.organisation.pk)
+    assert consume() == {team.production}
+    checking.run_check(team.production)
+    Runner.objects.update(last_seen_at=timezone.now())
+    outages.track_outages()
+    assert consume() == {team.production}
 
 
-def test_result_turns_unknown_within_five_minutes_of_a_polled_failure_even_if_no_check_can_run(team):
-    set_last_seen(team.runner, seconds_ago=60)
+@pytest.mark.parametrize("failure", ["runner", "host"])
+def test_result_turns_unknown_within_five_minutes_of_a_polled_failure_even_if_no_check_can_run(team, failure):
+    Environment.objects.update(host_report={"problem": ""})
+    if failure == "runner":
+        set_last_seen(team.runner, seconds_ago=60)
+        outages.track_outages()
+    else:
+        Environment.objects.filter(pk=team.production.pk).update(host_report={"problem": "Vercel returned 401."})
+    rechecks.request_recheck([team.production.pk, team.staging.pk])
     for _ in range(5):
-        compare_inputs()
+        advance_time(minutes=1)
+        rechecks.confirm_results()
     assert get_readiness(team.production, FULL_VISIBILITY).unknown_reason == UnknownReason.RECHECK_OVERDUE
     assert get_readiness(team.staging, FULL_VISIBILITY).state == "ready"
+
+
+def test_only_a_new_runner_inventory_requests_a_recheck(team, django_assert_num_queries):
+    runner = Runner.objects.get()
+    poll = SimpleNamespace(hostname=runner.hostname, version=runner.version, inventory=runner.inventory)
+    with django_assert_num_queries(1):
+        exchange.record_heartbeat(runner, poll)
+    poll.inventory = {**runner.inventory, "targets": {}, "new": True}
+    for expected in ({team.production}, set()):
+        exchange.record_heartbeat(runner, poll)
+        assert consume() == expected
+        checking.run_check(team.production)
 
 
 @pytest.fixture
@@ -159,17 +187,19 @@ def hosted(environment, provider_simulators):
     return Environment.objects.get()
 
 
-def test_host_error_requests_one_recheck_and_so_does_its_end(hosted, provider_simulators):
-    settle(hosted)
-    host_polling.poll_now(hosted)
-    assert compare_inputs() == set()
-    for status, expected in ((401, {hosted}), (403, set())):
-        provider_simulators.inject_fault("status", slug="vercel", reads=True, status=status, times=1)
-        assert host_polling.poll_now(hosted).host_report["problem"]
-        assert compare_inputs() == expected
+def test_flapping_host_records_its_first_and_its_last_change(hosted, provider_simulators, monkeypatch):
+    def poll(status=None):
+        if status:
+            provider_simulators.inject_fault("status", slug="vercel", reads=True, status=status, times=1)
+        assert bool(host_polling.poll_now(hosted).host_report.get("problem")) == bool(status)
+        is_requested = consume() == {hosted}
         checking.run_check(hosted)
-    host_polling.poll_now(hosted)
-    assert compare_inputs() == {hosted}
+        return is_requested
+
+    settle(hosted)
+    assert [poll(), poll(401), poll(), poll(403), poll()] == [False, True, False, False, False]
+    monkeypatch.setattr(poll_events, "MIN_HOST_EVENT_INTERVAL", timedelta())
+    assert [poll(), poll(), poll(401), poll(403), poll()] == [True, False, True, False, True]
 
 
 def test_target_that_the_host_no_longer_lists_requests_a_recheck(hosted):
@@ -178,7 +208,7 @@ def test_target_that_the_host_no_longer_lists_requests_a_recheck(hosted):
     settle(hosted)
     probe_targets(hosted)
     target.refresh_from_db()
-    assert (target.usable, list_requested()) == (False, {hosted})
+    assert (target.usable, consume()) == (False, {hosted})
     checking.run_check(hosted)
     probe_targets(hosted)
-    assert list_requested() == set()
+    assert consume() == set()

@@ -16,6 +16,7 @@ from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets.image_checks import check_due_images
 from apps.releases.targets.probe import probe_targets
+from apps.timeline.consumers import consume_events
 from tests.providers.factories import ConnectionFactory
 from tests.runners.docker.host import build_service
 from tests.runners.docker.registry import Registry
@@ -54,6 +55,7 @@ def team(project, registry, portal_url, tmp_path, monkeypatch):
 
 def run_requested_check():
     """Run the check that background work has requested, and return its state."""
+    consume_events()
     assert EnvironmentReadiness.objects.get().first_requested_at
     run_check(Environment.objects.get())
     return EnvironmentReadiness.objects.get().state
@@ -66,6 +68,7 @@ def test_deleted_image_is_noticed_without_a_request(project, registry, team):
         project.up()
         team.register(version, good=True)
     probe_targets(Environment.objects.get())
+    consume_events()
     run_check(Environment.objects.get())
     readiness = EnvironmentReadiness.objects.get()
     assert (readiness.state, readiness.first_requested_at) == ("ready", None)
