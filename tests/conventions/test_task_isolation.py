@@ -8,7 +8,15 @@ import pytest
 
 from apps.core.periodic_tasks import list_periodic_tasks
 
-ISOLATING_FUNCTIONS = {"process_each", "process_queue", "process_batch", "run_phases"}
+ISOLATING_FUNCTIONS = {
+    "process_batch",
+    "process_concurrently",
+    "process_due",
+    "process_each",
+    "process_per_destination",
+    "process_queue",
+    "run_phases",
+}
 LOOPS_AND_HANDLERS = (ast.For, ast.Try, ast.GeneratorExp, ast.ListComp, ast.SetComp, ast.DictComp)
 TASKS_WITHOUT_ITEMS = {"delete old chat submissions", "delete unconfirmed subscribers", "detect clock jumps"}
 # Functions that leave the isolation to the one that they call.
