@@ -82,6 +82,13 @@ def _run_runner(stack: BenchmarkStack, args: Args) -> None:
     print(runner.format_table(runner.measure(stack, args.rollbacks or 20, args.seconds)))
 
 
+def _run_paging(stack: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
+    from tests.benchmarks import paging
+
+    print(paging.format_table(paging.measure(stack, args.rounds or 4, args.pages)))
+
+
 def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
     from tests.benchmarks import catalogue
 
@@ -98,6 +105,7 @@ BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "monitoring": _run_monitoring,
     "readiness": _run_readiness,
     "runner": _run_runner,
+    "paging": _run_paging,
     "catalogue": _run_catalogue,
     "profile": _run_profile,
 }
@@ -118,7 +126,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
     parser.add_argument("what", choices=[*BENCHMARKS, "all"])
     parser.add_argument("--steps", type=int, help="steps per rollback")
-    parser.add_argument("--rounds", type=int, help="`steps`, `coordinated`, `monitoring` and `readiness`: repetitions")
+    parser.add_argument("--rounds", type=int, help="repetitions, in the benchmarks that have rounds")
+    parser.add_argument("--pages", type=int, default=10, help="`paging`: pages per round and condition")
     parser.add_argument("--rollbacks", type=int, help="number of rollbacks")
     parser.add_argument("--readers", type=int, default=1000, help="`crowd`: number of concurrent readers")
     parser.add_argument(

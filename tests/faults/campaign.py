@@ -39,7 +39,10 @@ VIEWER_CATCH_UP_SECONDS = 20.0  # once the system is idle
 DELIVERY_STALL_SECONDS = 65.0  # the checker reports notices as late after a minute
 PRODUCTION_FAULT_DIVISOR = 5.0  # fewer faults with production timings, where recovery is slower
 ACTIVE_RUNS_SQL = "SELECT id, state FROM rollbacks_rollback WHERE state IN ('queued', 'running', 'cancelling')"
-PENDING_NOTICES_SQL = """SELECT id FROM communications_notice
+UNCONSUMED_EVENTS_SQL = """SELECT 1 FROM timeline_failedevent UNION ALL
+  SELECT 1 FROM timeline_head h WHERE h.seq > coalesce(
+    (SELECT min(c.seq) FROM timeline_eventcursor c WHERE c.organisation_id = h.organisation_id), 0)"""
+PENDING_NOTICES_SQL = f"""{UNCONSUMED_EVENTS_SQL} UNION ALL SELECT 1 FROM communications_notice
   WHERE state = 'sending' OR (state = 'waiting' AND next_attempt_at <= now())"""
 DELIVERED_COUNT_SQL = "SELECT count(*) FROM communications_notice WHERE state = 'delivered'"
 
@@ -223,7 +226,7 @@ def _wait_until_settled(rig: Rig, injector: Injector) -> None:
 
 
 def wait_for_notices(rig: Rig) -> None:
-    """Wait until all due notices are delivered or delivery stalls.
+    """Wait until all events are consumed and all due notices are delivered, or until delivery stalls.
 
     Each delivery restarts the timeout, because the time to drain a backlog depends on the machine's load.
     """

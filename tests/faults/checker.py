@@ -24,6 +24,7 @@ from tests.faults.checks.liveness_and_durability import (
     v8_never_stuck,
     v9_acknowledged_writes_persist,
 )
+from tests.faults.checks.messages import v28_claimed_messages_arrive, v29_events_consumed_once
 from tests.faults.checks.requests import (
     v2_intent_before_request,
     v4_no_requests_during_freeze,
@@ -61,6 +62,8 @@ CHECKS: tuple[Callable[[Evidence], Iterable[Violation]], ...] = (
     v20_stages_in_order,
     v21_environments_reserved,
     v22_group_never_stuck,
+    v28_claimed_messages_arrive,
+    v29_events_consumed_once,
 )
 
 

@@ -14,7 +14,19 @@ from django.db import connection
 
 from tests.faults.evidence import Evidence, Frame, JournalEntry, Limits, Operation, RunSnapshot, ViewerSession
 from tests.faults.evidence_files import read_anchors, read_history
-from tests.faults.rows import ApprovalRequest, Attempt, Event, Freeze, Group, Notice, Rollback, Step, Vote
+from tests.faults.rows import (
+    ApprovalRequest,
+    Attempt,
+    Cursor,
+    Event,
+    FailedEvent,
+    Freeze,
+    Group,
+    Notice,
+    Rollback,
+    Step,
+    Vote,
+)
 
 ROLLBACKS_SQL = """SELECT r.*, p.canonical, encode(sha256(p.canonical), 'hex') AS digest FROM rollbacks_rollback r
   JOIN rollbacks_plan p ON p.organisation_id = r.organisation_id AND p.id = r.plan_id"""
@@ -66,6 +78,11 @@ def collect(
         events=events,
         heads={str(row["organisation_id"]): (row["seq"], bytes(row["hash"]).hex()) for row in _fetch_rows(HEADS_SQL)},
         notices={row.id: row for row in map(_build_notice, _fetch_rows("SELECT * FROM communications_notice"))},
+        cursors=[Cursor(**_extract_fields(row, Cursor)) for row in _fetch_rows("SELECT * FROM timeline_eventcursor")],
+        failed_events=[
+            FailedEvent(**_extract_fields(row, FailedEvent))
+            for row in _fetch_rows("SELECT * FROM timeline_failedevent")
+        ],
         deliveries=frozenset(row["delivery_id"] for row in _fetch_rows("SELECT delivery_id FROM providers_delivery")),
         connections={
             str(row["id"]): _parse_json(row["settings"]) for row in _fetch_rows("SELECT * FROM providers_connection")

@@ -7,7 +7,18 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from tests.faults.rows import ApprovalRequest, Attempt, Event, Freeze, Group, Notice, Rollback, Step
+from tests.faults.rows import (
+    ApprovalRequest,
+    Attempt,
+    Cursor,
+    Event,
+    FailedEvent,
+    Freeze,
+    Group,
+    Notice,
+    Rollback,
+    Step,
+)
 
 
 @dataclass(frozen=True)
@@ -66,6 +77,26 @@ class JournalEntry:
         """Whether the simulator applied the request but reported a definite failure."""
         refused = self.fault == "status_after" and self.status is not None and self.status < 500
         return bool(self.effects) and (self.fault == "error_body" or refused)
+
+
+@dataclass(frozen=True)
+class Email:
+    """An email that the campaign's SMTP server accepted."""
+
+    message_id: str
+    to: str
+    body: str
+
+
+@dataclass(frozen=True)
+class Mailbox:
+    """An address in the seed data. One without a `person` follows status updates, by a rule or as a subscriber."""
+
+    organisation: str
+    address: str
+    person: str = ""
+    name: str = ""
+    role: str = ""
 
 
 @dataclass(frozen=True)
@@ -162,6 +193,10 @@ class Evidence:
     events: Sequence[Event] = ()
     heads: Mapping[str, tuple[int, str]] = field(default_factory=dict)
     notices: Mapping[str, Notice] = field(default_factory=dict)
+    cursors: Sequence[Cursor] = ()
+    failed_events: Sequence[FailedEvent] = ()
+    mailboxes: Sequence[Mailbox] = ()
+    emails: Sequence[Email] = ()
     deliveries: frozenset[str] = frozenset()
     connections: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     anchors: Sequence[Anchor] = ()

@@ -148,10 +148,12 @@ def running_rig(
     crowd: int = 0,
     workers: bool = True,
     check_seconds: int = 40,
+    mail_port: int | None = None,
 ) -> Iterator[Rig]:
     """Yield a rig with `slots` environments and remove it afterwards; evidence is copied to `keep`.
 
     With `workers=False`, only the web process starts. `check_seconds` is the timeout of health check steps.
+    Email is sent only with a `mail_port`, that of an SMTP server on the loopback interface.
     """
     remove_stale_folders()
     folder = Path(tempfile.mkdtemp(prefix=PREFIX))
@@ -159,7 +161,7 @@ def running_rig(
     try:
         with ExitStack() as stack:
             fcntl.flock(stack.enter_context((folder / LOCK).open("w")), fcntl.LOCK_EX)
-            rig, preparing = _start_infrastructure(folder, stack, throwaway)
+            rig, preparing = _start_infrastructure(folder, stack, throwaway, mail_port)
             joined = _register_slots(rig, slots)
             if preparing.wait():
                 raise RuntimeError(f"The database could not be prepared:\n{rig.read_log('prepare')[-3000:]}")
@@ -174,7 +176,9 @@ def running_rig(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _start_infrastructure(folder: Path, stack: ExitStack, throwaway: bool) -> tuple[Rig, subprocess.Popen[bytes]]:
+def _start_infrastructure(
+    folder: Path, stack: ExitStack, throwaway: bool, mail_port: int | None
+) -> tuple[Rig, subprocess.Popen[bytes]]:
     """Start the supporting servers; return the rig and the process that is still preparing the database."""
     logs = folder / "log"
     logs.mkdir()
@@ -194,6 +198,9 @@ def _start_infrastructure(folder: Path, stack: ExitStack, throwaway: bool) -> tu
     port = free_port()
     links.open_to_port("viewers", port)
     env = _build_env(folder, secrets, databases, links)
+    if mail_port:
+        env["EMAIL_URL"] = f"smtp://127.0.0.1:{mail_port}?starttls=no"
+        env["OUTBOUND_ALLOW"] += f",127.0.0.1:{mail_port}"
     owner = databases.get_direct_urls()
     preparing = subprocess.Popen(
         [sys.executable, "manage.py", "prepare"],

@@ -50,6 +50,10 @@ def run_role(role: str, env: Mapping[str, str], options: Mapping[str, Any]) -> i
     """Run the role and return its exit code. `options` has the database, broker, clock and role settings."""
     os.environ.update(env)
     _apply_overrides(options)
+    if env.get("CRASH_POINTS"):
+        from tests.faults.messages import crash_points
+
+        crash_points.install()
     if skew := options.get("clock"):
         skew_clock(skew["ahead"], skew.get("rate", 1.0))
     return {"worker": _run_worker, "web": _run_web, "call": _run_function}[role](options)

@@ -178,3 +178,28 @@ class Notice:
     state: str
     attempts: int
     next_attempt_at: float | None
+    person: str = ""
+    connection: str = ""
+    channel: str = ""
+    route: str = ""
+    page: str = ""
+    page_level: str = ""
+    update: str = ""
+
+
+@dataclass(frozen=True)
+class Cursor:
+    """How far an event handler has consumed an organisation's audit log."""
+
+    organisation: str
+    handler: str
+    seq: int
+
+
+@dataclass(frozen=True)
+class FailedEvent:
+    """An event for which a handler raised, and which has not been retried successfully."""
+
+    event: str
+    handler: str
+    error_type: str

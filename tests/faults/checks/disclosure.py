@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from tests.faults.checks.messages import list_received_ids
 from tests.faults.checks.requests import get_marker
 from tests.faults.evidence import Evidence, JournalEntry, Violation
 
@@ -28,12 +29,12 @@ def v14_notifications_sent_once(evidence: Evidence) -> Iterator[Violation]:
     for entry in evidence.journal:
         if (marker := get_marker(entry)) in evidence.notices:
             posts.setdefault(marker, []).append(entry)
+    received_ids = list_received_ids(evidence)
     for notice in evidence.notices.values():
         sent = posts.get(notice.id, [])
         posted = [entry for entry in sent if any(effect["kind"] == "post" for effect in entry.effects)]  # not an edit
-        paged = any(effect["kind"] == "event" for entry in sent for effect in entry.effects)
         ambiguous = [entry for entry in sent if not entry.is_definite]
-        if notice.state == "delivered" and not posted and not paged:
+        if notice.state == "delivered" and notice.id not in received_ids:
             yield Violation("V14", notice.id, f"“{notice.reason}” is marked as delivered but was never received.")
         blind_sends = [event for event in evidence.events_of.get(notice.id, []) if event.kind == "notice.sent_blindly"]
         if len(posted) > 1 + len(ambiguous) + len(blind_sends):
