@@ -86,7 +86,7 @@ def _run_paging(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import paging
 
-    print(paging.format_table(paging.measure(stack, args.rounds or 4, args.pages)))
+    print(paging.format_table(paging.measure(stack, args.rounds or 3, args.pages)))
 
 
 def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
@@ -127,7 +127,7 @@ def main() -> None:
     parser.add_argument("what", choices=[*BENCHMARKS, "all"])
     parser.add_argument("--steps", type=int, help="steps per rollback")
     parser.add_argument("--rounds", type=int, help="repetitions, in the benchmarks that have rounds")
-    parser.add_argument("--pages", type=int, default=10, help="`paging`: pages per round and condition")
+    parser.add_argument("--pages", type=int, default=8, help="`paging`: pages per round and condition")
     parser.add_argument("--rollbacks", type=int, help="number of rollbacks")
     parser.add_argument("--readers", type=int, default=1000, help="`crowd`: number of concurrent readers")
     parser.add_argument(

@@ -378,9 +378,9 @@ def test_overlapping_runs_are_detected_and_sequential_runs_are_not() -> None:
 
 
 def test_every_check_has_a_violating_case() -> None:
-    tested_separately = {6, *range(16, 23)}  # overlapping runs, snapshots, gates, toggles and groups
+    tested_separately = {6, *range(16, 23), 28, 29}  # overlapping runs, snapshots, gates, toggles, groups and messages
     # Check IDs look like "V3" and check functions are named like "v3_…"; both reduce to the number.
-    covered = {int(check[1:]) for check, _, _ in VIOLATING_CASES} | tested_separately | {28, 29}
+    covered = {int(check[1:]) for check, _, _ in VIOLATING_CASES} | tested_separately
     assert covered == {int(check.__name__.split("_")[0][1:]) for check in CHECKS} == {*range(1, 23), 28, 29}
 
 

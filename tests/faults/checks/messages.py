@@ -182,6 +182,6 @@ def _list_run_claims(evidence: Evidence, event: Event) -> Iterator[Claim]:
     """The chat gets a run's outcome, unless its group or one of its own steps announces that."""
     run = evidence.rollbacks[event.subject]
     if not run.group:
-        has_chat_step = any(step["role"] == "chat" for step in run.planned.values())
+        has_chat_step = any(step.get("role") == "chat" for step in run.planned.values())
         notices = [notice for notice in _list_by_key(evidence, f"ended:{run.id}") if not notice.person]
         yield Claim(event, "the chat", notices, is_obsolete=has_chat_step and run.state == "succeeded")

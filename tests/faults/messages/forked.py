@@ -11,6 +11,7 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.on_call.rotations import set_rotation
 from apps.communications.incidents.routes import create_route
 from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
@@ -51,6 +52,7 @@ def seed(*, mail_port: int, on_call_services: dict[str, list[str]]) -> dict[str,
         for service in services:
             create_production_environment(organisation, slug=service)
         environments = list(Environment.objects.filter(organisation=organisation))
+        Incident.objects.filter(organisation=organisation).update(externally_visible=True)
         source = connect(environments[0], "alertmanager")
         sources[slug] = str(source.pk)
         for environment in environments:

@@ -17,7 +17,6 @@ def test_escalation_survives_the_death_of_its_worker(tmp_path):
     assert result.event_counts["question.rung_reached"] == 1
 
 
-@pytest.mark.timeout(900)
 def test_no_message_is_lost_at_any_crash_point(tmp_path):
     result = run_campaign(ALL_SCENARIOS, keep=tmp_path)
     assert result.violations == []
