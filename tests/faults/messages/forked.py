@@ -12,6 +12,7 @@ from apps.accounts.on_call.rotations import set_rotation
 from apps.communications.incidents.routes import create_route
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
+from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
@@ -92,6 +93,8 @@ def _add_followers(admin: Person, environments: list[Environment], mail_port: in
     names = {environment.pk: environment.service.name for environment in environments}
     public_page.configure(organisation, by=admin, open=True, intro="", names=names, mail=mail)
     subscriptions.confirm(subscriptions.request_subscription(organisation, subscriber.address))
+    # The subscription is confirmed already, and no event claims its confirmation email.
+    Notification.objects.filter(connection=mail).update(state="given_up", next_attempt_at=None)
     return [rule, subscriber]
 
 
