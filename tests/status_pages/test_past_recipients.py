@@ -371,15 +371,17 @@ def test_revising_maintenance_on_a_closed_page_withdraws_nothing(maintenance, ia
     assert inbox() == inbox(SUPPORT) == ["Scheduled maintenance", "Maintenance cancelled"]
 
 
-def test_unlisted_component_is_still_affected(maintenance, incident, api_environment, billing, ian, amy, mail, inbox):
+def test_unlisted_component_keeps_only_its_incident(
+    maintenance, incident, api_environment, billing, ian, amy, mail, inbox
+):
     scope.add_environments(incident, [billing], by=ian)
     publish(incident, ian)
     public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
     scope_changes.remove_environment(incident, billing, by=ian)
-    assert inbox()[2:] == []
+    assert inbox()[2:] == ["No longer listed as affecting you"]  # the maintenance
     lifecycle.resolve(incident, by=ian)
     maintenance_lifecycle.cancel(maintenance, by=ian)
-    assert inbox()[2:] == ["Resolved", "Maintenance cancelled"]
+    assert inbox()[3:] == ["Resolved"]
 
 
 @pytest.mark.parametrize("stays_affected", [True, False])
