@@ -371,9 +371,7 @@ def test_revising_maintenance_on_a_closed_page_withdraws_nothing(maintenance, ia
     assert inbox() == inbox(SUPPORT) == ["Scheduled maintenance", "Maintenance cancelled"]
 
 
-def test_unlisted_component_keeps_only_its_incident(
-    maintenance, incident, api_environment, billing, ian, amy, mail, inbox
-):
+def test_unlisted_component_keeps_its_incident(maintenance, incident, api_environment, billing, ian, amy, mail, inbox):
     scope.add_environments(incident, [billing], by=ian)
     publish(incident, ian)
     public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
