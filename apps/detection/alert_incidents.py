@@ -17,7 +17,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection import alert_storage, detections, events
 from apps.detection.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
-from apps.detection.models import Alert, AlertOutcome, AlertRule
+from apps.detection.models import Alert, AlertOutcome, AlertRule, IncidentDetection
 from apps.incidents import lifecycle, scope
 from apps.incidents.impact_history import is_published
 from apps.incidents.models import Incident
@@ -52,11 +52,14 @@ class Activation:
     previous_incident_id: UUID | None = None
 
 
-def activate(connection: Connection, activations: Sequence[Activation], now: datetime) -> None:
+def activate(
+    connection: Connection, activations: Sequence[Activation], now: datetime
+) -> list[tuple[IncidentDetection, Activation]]:
     """Attach firing alerts to incidents, with one timeline entry and on-call page per environment.
 
-    An activation is an alert together with the rule that it matched. The caller saves the alerts.
+    Return the detections that they raised. The caller saves the alerts, and then requests the pages.
     """
+    raised = []
     groups: dict[tuple[Environment, Incident | None], list[Activation]] = defaultdict(list)
     for activation in activations:
         # An alert that has become more severe (an escalation) stays with the incident that already tracks it.
@@ -71,7 +74,9 @@ def activate(connection: Connection, activations: Sequence[Activation], now: dat
                 activation.alert.began_at or now,
             )
         )
-        _activate_group(connection, environment, tracking_incident, group, now)
+        if detection := _activate_group(connection, environment, tracking_incident, group, now):
+            raised.append((detection, group[0]))
+    return raised
 
 
 @transaction.atomic
@@ -194,10 +199,11 @@ def _activate_group(
     tracking_incident: Incident | None,
     group: Sequence[Activation],
     now: datetime,
-) -> None:
+) -> IncidentDetection | None:
     """Attach the alerts to an open, reopened or new incident, and schedule paging on-call about them.
 
     `group` has the most severe alert first. `tracking_incident` is the incident that already has the alerts, if any.
+    Return the incident's detection if the alerts created or replaced it.
     """
     alerts = [activation.alert for activation in group]
     worst = group[0]
@@ -234,11 +240,11 @@ def _activate_group(
         incident, description=description, severity=severity, externally_visible=externally_visible
     )
 
-    # The detection records what raised the incident. Storing a new or more severe one also pages on-call.
-    has_paged = detections.upsert_detection(incident, description, severity)
-    _attach_alerts(incident, group, now, has_paged=has_paged, skips_rate_limit=skips_rate_limit)
+    detection = detections.upsert_detection(incident, description, severity)
+    _attach_alerts(incident, group, now, has_paged=detection is not None, skips_rate_limit=skips_rate_limit)
     kind = events.ALERT_CHANGED if incident == tracking_incident else events.ALERT_FIRED
     record_alert_event(kind, connection, alerts, incident=incident, url=worst.alert.url)
+    return detection
 
 
 def _build_signal(group: Sequence[Activation]) -> Signal:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from django.db import transaction
-from django.db.models import F, Max, Q, TextField
+from django.db.models import F, Max, Q, QuerySet, TextField
 from django.db.models.fields.json import KT
 from django.db.models.functions import Coalesce, Now
 
@@ -14,7 +14,7 @@ from apps.core.locks import advisory_lock
 from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.correlation import Candidate, Signal, select_incident
-from apps.detection.models import Alert, IncidentDetection, UserReport
+from apps.detection.models import Alert, IncidentDetection, PageRequest, UserReport
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.scope_changes import mark_affected_again
@@ -101,7 +101,8 @@ def record_detection(
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
     incident = escalate(incident, description=description, severity=severity, externally_visible=externally_visible)
-    upsert_detection(incident, description, severity)
+    if detection := upsert_detection(incident, description, severity):
+        request_page(detection, environment, headline=title)
     # A repeat of this signal soon after `last_triggered_at` joins the same incident.
     IncidentDetection.objects.filter(incident=incident).update(last_triggered_at=Now())
     return incident
@@ -149,10 +150,10 @@ def escalate(incident: Incident, *, description: str, severity: str, externally_
     return incident
 
 
-def upsert_detection(incident: Incident, description: str, severity: str) -> bool:
+def upsert_detection(incident: Incident, description: str, severity: str) -> IncidentDetection | None:
     """Record what detected the incident, replacing an existing record only if `severity` is more severe.
 
-    Return True if the record was created or replaced, either of which pages on-call.
+    Return the record if it was created or replaced. The caller then requests its page.
     """
     detection, created = IncidentDetection.objects.get_or_create(
         organisation_id=incident.organisation_id,
@@ -161,16 +162,58 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> boo
     )
     if not created:
         if severity >= detection.severity:  # not more severe, since P0 sorts first
-            return False
+            return None
         if _was_raised_by_duplicate(incident, severity):  # an incident merged into this one already pages for it
-            return False
+            return None
+        incident.page_requests.filter(deduplication_key=detection.page_key).delete()  # superseded before it was sent
         detection.severity = severity
         detection.description = description[:MAX_DESCRIPTION_LENGTH]
-        detection.raised_at = database_now()  # on-call is paged only while this time is recent
+        detection.raised_at = database_now()
         detection.save(update_fields=["severity", "description", "raised_at"])
     # `told` is the event's legacy key for the description.
     record_event(events.ALARM_RAISED, detection, by=SYSTEM, incident=incident, told=description)
-    return True
+    return detection
+
+
+def request_page(
+    detection: IncidentDetection, environment: Environment, *, headline: str, alert: Alert | None = None
+) -> None:
+    """Store the request to announce a detection, unless it is already waiting."""
+    request = PageRequest(
+        organisation_id=detection.organisation_id,
+        incident_id=detection.incident_id,
+        environment=environment,
+        alert=alert,
+        deduplication_key=detection.page_key,
+        severity=detection.severity,
+        title=alert.title if alert else detection.description,
+        headline=headline,
+        created_at=detection.raised_at,
+    )
+    PageRequest.objects.bulk_create([request], ignore_conflicts=True)
+
+
+def request_batch_pages(alerts: QuerySet[Alert]) -> None:
+    """Store one request for each incident and `page_due_at` among the alerts, unless it is already waiting."""
+    waiting = alerts.filter(page_due_at__isnull=False, incident__isnull=False).select_related("incident", "rule")
+    batch_fields = ("incident_id", "page_due_at")
+    requests = [
+        PageRequest(
+            organisation_id=alert.organisation_id,
+            incident=alert.incident,
+            environment_id=alert.environment_id or alert.incident.environment_id,
+            alert=alert,
+            deduplication_key=f"alarm:{alert.incident_id}:{alert.page_due_at.timestamp():.6f}",
+            severity=(alert.rule or alert.incident).severity,
+            title=alert.title,
+            headline=alert.title,
+            is_batch=True,
+            due_at=alert.page_due_at,
+        )
+        for alert in waiting.order_by(*batch_fields, "rule__severity").distinct(*batch_fields)
+        if alert.incident and alert.page_due_at
+    ]
+    PageRequest.objects.bulk_create(requests, ignore_conflicts=True)
 
 
 def _was_raised_by_duplicate(incident: Incident, severity: str) -> bool:

@@ -151,6 +151,34 @@ class IncidentDetection(OrganisationRow):
         db_table = "detection_alarm"
         indexes = [models.Index(fields=["organisation", "raised_at"], name="detections_by_time")]
 
+    @property
+    def page_key(self) -> str:
+        """The deduplication key of its page. It includes the severity, so a more severe signal pages again."""
+        return f"alarm:{self.pk}:{self.severity}"
+
+
+class PageRequest(OrganisationRow):
+    """A page or chat message that a signal calls for. Stored with the signal, and deleted once it has been queued.
+
+    A batch is for the incident's alerts whose `page_due_at` is `due_at`, and reports those still firing at that time.
+    """
+
+    incident = TenantForeignKey("incidents.Incident", related_name="page_requests")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
+    alert = TenantForeignKey(Alert, null=True, related_name="+", on_delete=models.SET_NULL)
+    deduplication_key = models.CharField(max_length=120)
+    severity = models.CharField(max_length=2)
+    title = models.TextField()
+    headline = models.TextField()  # the problem without figures, for a subject
+    is_batch = models.BooleanField(default=False)
+    created_at = models.DateTimeField(db_default=Now())
+    due_at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["organisation", "deduplication_key"], name="one_page_request_per_event")
+        ]
+
 
 class UserReport(OrganisationRow):
     """A problem reported by a user. `critical` means that it blocks their work.

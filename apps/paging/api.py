@@ -14,7 +14,8 @@ from apps.accounts.requests import Request
 from apps.accounts.visibility import get_internal_visibility
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.paging import lifecycle, status
-from apps.paging.models import Page, PageLevel, PageState
+from apps.paging.escalation import MAX_REPEATS
+from apps.paging.models import Page, PageLevel, PageState, StopReason
 
 router = Router(tags=["incidents"])
 
@@ -39,10 +40,12 @@ class OnCallPageResponse(rest_api.ResponseSchema):
     level: PageLevel = Field(description="The escalation level. `administrators` means that no one on call responded.")
     recipients: list[OnCallPageRecipient]
     triggered_at: datetime
-    escalates_at: datetime | None
+    escalates_at: datetime | None = Field(description="When the page next escalates or repeats.")
+    repeat_count: int = Field(description=f"How often the page was repeated, at most {MAX_REPEATS} times.")
     acknowledged_at: datetime | None
     acknowledged_by: str | None = Field(description="The user's name. Null if acknowledged at an external pager.")
     resolved_at: datetime | None
+    stop_reason: StopReason | None = Field(description="Why the page was closed, if that is known.")
 
     @classmethod
     def from_model(cls, page: Page) -> OnCallPageResponse:
@@ -61,9 +64,11 @@ class OnCallPageResponse(rest_api.ResponseSchema):
             recipients=recipients,
             triggered_at=page.triggered_at,
             escalates_at=page.escalates_at,
+            repeat_count=page.repeat_count,
             acknowledged_at=page.acknowledged_at,
             acknowledged_by=page.acknowledged_by.name if page.acknowledged_by else None,
             resolved_at=page.resolved_at,
+            stop_reason=StopReason(page.stop_reason) if page.stop_reason else None,
         )
 
 

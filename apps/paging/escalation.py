@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import timedelta
+from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.scopes import get_scope
@@ -18,12 +19,15 @@ from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
 
 ACKNOWLEDGEMENT_TIMEOUT = timedelta(minutes=5)
+REPEAT_INTERVAL = timedelta(minutes=15)
+MAX_REPEATS = 3
 
 
 def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
     """Hand the page to external pagers, which have their own escalation policies."""
+    names = []
     for pager in pagers:
-        external_pagers.enqueue_trigger(
+        is_queued = external_pagers.enqueue_trigger(
             pager,
             messages.format_body_with_link(page),
             reason=page.deduplication_key,
@@ -33,14 +37,19 @@ def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
             page=page,
             page_level=PageLevel.PAGER,
         )
-    _record_recipients(page, [pager.name for pager in pagers])
+        if is_queued:
+            names.append(pager.name)
+    _record_recipients(page, PageLevel.PAGER, names)
 
 
 def escalate(page: Page) -> None:
     """Page the next escalation level that has someone to page.
 
-    The last level is the administrators. Reaching it records a warning and ends the escalation.
+    The last level is the administrators. Reaching it records a warning, and from there the page repeats.
     """
+    if page.level == PageLevel.ADMINISTRATORS:
+        _repeat(page)
+        return
     levels = list(PageLevel)
     later_levels = levels[levels.index(PageLevel(page.level)) + 1 :]
     for next_level in later_levels:
@@ -50,38 +59,78 @@ def escalate(page: Page) -> None:
             break
 
     page.level = next_level
-    if is_last_level:
-        page.escalates_at = None
-        _record_warning(page)
-    else:
-        page.escalates_at = database_now() + ACKNOWLEDGEMENT_TIMEOUT
+    page.escalates_at = database_now() + (REPEAT_INTERVAL if is_last_level else ACKNOWLEDGEMENT_TIMEOUT)
     page.save(update_fields=["level", "escalates_at"])
-    if people:
-        _send_to_people(page, people)
+    if is_last_level:
+        _record_warning(page)
+    _send_to_people(page, next_level, people)
 
 
-def _list_new_recipients(page: Page, level: PageLevel) -> list[Person]:
-    """Return the level's members who can be paged, except those who were paged at an earlier level."""
-    paged_ids = set(page.notifications.values_list("person", flat=True))
+def follow_schedule(page: Page) -> bool:
+    """Page whoever has taken over a duty that the page has reached. Return False if its current duty is now vacant."""
+    if page.level == PageLevel.PAGER:
+        return True
+    for level in recipients.ON_CALL_LEVELS:
+        _send_to_people(page, level, _list_new_recipients(page, level))
+        if level == page.level:
+            return bool(_list_reachable(page, level))
+    return True
+
+
+def _repeat(page: Page) -> None:
+    """Page everyone who is now on call, and the administrators, again."""
+    page.repeat_count += 1
+    is_last_repeat = page.repeat_count >= MAX_REPEATS
+    page.escalates_at = None if is_last_repeat else database_now() + REPEAT_INTERVAL
+    page.save(update_fields=["repeat_count", "escalates_at"])
+    for level in (*recipients.ON_CALL_LEVELS, PageLevel.ADMINISTRATORS):
+        _send_to_people(page, level, _list_new_recipients(page, level))
+    if is_last_repeat:
+        record_event(
+            events.PAGE_EXHAUSTED, page, by=SYSTEM, incident=page.incident, title=page.title, limit=MAX_REPEATS
+        )
+
+
+def _list_reachable(page: Page, level: PageLevel) -> list[Person]:
+    members = recipients.list_members(level, page.environment)
     return [
         person
-        for person in recipients.list_members(level, page.environment)
-        if person.pk not in paged_ids
-        and recipients.can_see_page(person, page)
-        and recipients.has_channel(person, page.environment)
+        for person in members
+        if recipients.can_see_page(person, page) and recipients.has_channel(person, page.environment)
     ]
 
 
-def _send_to_people(page: Page, people: Sequence[Person]) -> None:
+def _list_new_recipients(page: Page, level: PageLevel) -> list[Person]:
+    """Return the level's members who can be paged, except those who already have the page or its latest repeat."""
+    paged_ids = _get_paged_ids(page)
+    return [person for person in _list_reachable(page, level) if person.pk not in paged_ids]
+
+
+def _get_paged_ids(page: Page) -> set[UUID | None]:
+    notifications = page.notifications.all()
+    if page.repeat_count:
+        notifications = notifications.filter(reason__startswith=_get_deduplication_key(page))
+    return set(notifications.values_list("person", flat=True))
+
+
+def _get_deduplication_key(page: Page) -> str:
+    return f"page:{page.pk}:repeat-{page.repeat_count}" if page.repeat_count else f"page:{page.pk}"
+
+
+def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> None:
     """Queue the page on all their personal channels, overriding quiet hours."""
+    if not people:
+        return
     channels = RecipientChannels(people, page.environment, page.organisation_id)
     person_ids = {person.pk for person in people}
-    deduplication_key = f"page:{page.pk}"
-    related: RelatedObjects = {"incident": page.incident, "page": page, "page_level": page.level}
-    if page.level == PageLevel.ADMINISTRATORS:
+    deduplication_key = _get_deduplication_key(page)
+    related: RelatedObjects = {"incident": page.incident, "page": page, "page_level": level}
+    if level == PageLevel.ADMINISTRATORS:
         explanation = "You are paged as an administrator, because no one on call has responded."
     else:
-        explanation = f"You are the {page.get_level_display()}."
+        explanation = f"You are the {level.label}."
+    if page.repeat_count:
+        explanation += f" This is repeat {page.repeat_count} of {MAX_REPEATS}."
     notify_people(
         channels,
         f"{messages.format_body(page)}\n{explanation}",
@@ -105,12 +154,14 @@ def _send_to_people(page: Page, people: Sequence[Person]) -> None:
                 delivery_channel=PersonalChannel.CHAT,
                 **related,
             )
-    _record_recipients(page, [person.name for person in people])
+    paged_ids = _get_paged_ids(page)
+    _record_recipients(page, level, [person.name for person in people if person.pk in paged_ids])
 
 
-def _record_recipients(page: Page, names: Sequence[str]) -> None:
-    details = {"names": join_names(names, "and"), "level": page.get_level_display(), "title": page.title}
-    record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
+def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> None:
+    if names:
+        details = {"names": join_names(names, "and"), "level": str(level.label), "title": page.title}
+        record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
 
 
 def _record_warning(page: Page) -> None:

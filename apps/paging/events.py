@@ -10,4 +10,6 @@ PAGE_HANDLED_EXTERNALLY = register_event_kind(
 )
 PAGE_UNANSWERED = register_event_kind("page.unanswered", "No one on call acknowledged the page: {title}")
 PAGE_UNDELIVERED = register_event_kind("page.undelivered", "No one on call could be reached: {title}")
-PAGE_RESOLVED = register_event_kind("page.resolved", "Closed the page: {title}")
+PAGE_EXHAUSTED = register_event_kind("page.exhausted", "The page reached its limit of {limit} repeats: {title}")
+PAGE_STOPPED = register_event_kind("page.stopped", "Stopped paging because {because}: {title}")
+PAGE_RESOLVED = register_event_kind("page.resolved", "Closed the page: {title}")  # recorded by earlier versions

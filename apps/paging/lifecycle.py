@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
@@ -17,14 +17,17 @@ from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.detection.models import Alert
+from apps.detection.models import Alert, IncidentDetection
+from apps.incidents.events import COMMAND_ASSIGNED, COMMAND_TAKEN, SEVERITY_CHANGED
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
+from apps.incidents.terms import is_urgent
 from apps.notifications.models import Notification
 from apps.paging import escalation, events, recipients
-from apps.paging.models import Page, PageLevel, PageState
+from apps.paging.models import Page, PageLevel, PageState, StopReason
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Event
 
 DELIVERY_TIMEOUT = timedelta(minutes=1)  # how long a failing delivery may delay the escalation
 
@@ -36,6 +39,12 @@ class PageCause:
     title: str
     environment: Environment
     alert: Alert | None = None
+    headline: str = ""
+
+    @classmethod
+    def from_page(cls, page: Page, key: str, environment: Environment) -> PageCause:
+        """Return the cause of a page that replaces `page`."""
+        return cls(key, page.severity, page.title, environment, page.alert, page.headline)
 
 
 def lock_incident(incident_id: UUID) -> Incident:
@@ -59,6 +68,7 @@ def build_page(incident: Incident, cause: PageCause) -> Page:
         deduplication_key=cause.deduplication_key,
         severity=cause.severity,
         title=cause.title,
+        headline=cause.headline,
         level=PageLevel.PAGER,
         triggered_at=now,
         routed_at=now,
@@ -114,12 +124,65 @@ def record_external_acknowledgement(page: Page, pager: Connection) -> None:
         record_event(events.PAGE_HANDLED_EXTERNALLY, page, details, by=SYSTEM, incident=page.incident)
 
 
-def resolve(page: Page) -> None:
+def resolve(page: Page, reason: StopReason) -> None:
     """Close the page. Lock the incident first."""
     page.resolved_at = database_now()
     page.escalates_at = None
-    page.save(update_fields=["resolved_at", "escalates_at"])
-    record_event(events.PAGE_RESOLVED, page, by=SYSTEM, incident=page.incident, title=page.title)
+    page.stop_reason = reason
+    page.save(update_fields=["resolved_at", "escalates_at", "stop_reason"])
+    _record_stop(page, str(reason.label))
+
+
+def _record_stop(page: Page, because: str) -> None:
+    record_event(events.PAGE_STOPPED, page, by=SYSTEM, incident=page.incident, title=page.title, because=because)
+
+
+def find_stop_reason(page: Page, *, since: datetime) -> StopReason | None:
+    """Return why the page is no longer needed. A decision made before `since` was not about this page."""
+    incident = page.incident
+    severity_changes = Event.objects.filter(incident=incident, kind=SEVERITY_CHANGED.name, occurred_at__gte=since)
+    if not is_urgent(incident) and severity_changes.exists():
+        return StopReason.LOWERED
+    detection = IncidentDetection.objects.filter(incident=incident, confirmed=False, reviewed_at__gte=since).first()
+    return StopReason.DISMISSED if detection and _is_about(page, detection) else None
+
+
+def _is_about(page: Page, detection: IncidentDetection) -> bool:
+    """Return whether the page is for the signal that raised the detection, and not for another that joined it."""
+    key_prefix = detection.page_key.removesuffix(detection.severity)
+    if page.deduplication_key.startswith(key_prefix):
+        return True
+    detection_pages = page.incident.pages.filter(deduplication_key__startswith=key_prefix)
+    if page.alert:
+        return detection_pages.filter(alert__key=page.alert.key, alert__environment=page.alert.environment_id).exists()
+    return detection_pages.filter(alert=None, title=page.title).exists()
+
+
+@transaction.atomic
+def review(page: Page) -> None:
+    """Bring a page in line with the present state: stop it, send it to whoever is now on call, or escalate it."""
+    page = _lock(page)
+    if page.resolved_at:
+        return
+    if reason := find_stop_reason(page, since=page.routed_at):
+        resolve(page, reason)
+    elif page.state == PageState.TRIGGERED and not _acknowledge_for_commander(page):
+        has_responder = escalation.follow_schedule(page)
+        if not has_responder or get_due_pages().filter(pk=page.pk).exists():
+            escalation.escalate(page)
+
+
+def _acknowledge_for_commander(page: Page) -> bool:
+    """Acknowledge the page if one of its recipients has become the commander since it was triggered."""
+    commander = page.incident.commander
+    if commander is None or not page.notifications.filter(person=commander).exists():
+        return False
+    handovers = Event.objects.filter(incident=page.incident, kind__in=[COMMAND_TAKEN.name, COMMAND_ASSIGNED.name])
+    if not handovers.filter(occurred_at__gte=page.triggered_at).exists():
+        return False
+    _mark_acknowledged(page, commander)
+    _record_stop(page, f"{commander.name}, who was paged, is now the commander")
+    return True
 
 
 def transfer_to_survivor(duplicate: Incident, survivor: Incident) -> None:
@@ -139,9 +202,8 @@ def get_due_pages() -> QuerySet[Page]:
     # Not `Exists`: inside an OR, Postgres may evaluate that by hashing the whole table.
     pages = Page.objects.unresolved().alias(viable_notification=Subquery(viable_notifications.values("pk")[:1]))
 
-    can_escalate = Q(acknowledged_at=None) & ~Q(level=PageLevel.ADMINISTRATORS)
-    must_escalate = can_escalate & (Q(escalates_at__lte=Now()) | Q(viable_notification__isnull=True))
-    return pages.filter(must_escalate | Q(incident__resolved_at__isnull=False))
+    is_undeliverable = Q(acknowledged_at=None, viable_notification__isnull=True) & ~Q(level=PageLevel.ADMINISTRATORS)
+    return pages.filter(Q(escalates_at__lte=Now()) | is_undeliverable | Q(incident__resolved_at__isnull=False))
 
 
 @periodic_task(
@@ -149,14 +211,17 @@ def get_due_pages() -> QuerySet[Page]:
 )
 def advance_due_pages() -> int:
     """Resolve or escalate the pages that are due, and return how many were examined."""
-    return len(process_each(get_due_pages(), _advance))
+    return len(process_each(get_due_pages(), review))
 
 
-@transaction.atomic
-def _advance(page: Page) -> None:
-    page = _lock(page)  # also resolves the page if its incident is resolved
-    if get_due_pages().filter(pk=page.pk).exists():  # another worker may have escalated it
-        escalation.escalate(page)
+def get_unanswered_pages() -> QuerySet[Page]:
+    return Page.objects.triggered().exclude(level=PageLevel.PAGER)
+
+
+@periodic_task("review unanswered pages", interval_seconds=15, due=[get_unanswered_pages])
+def review_unanswered_pages() -> None:
+    """Follow the on-call schedule, where a shift or an override begins without an audit event."""
+    process_each(get_unanswered_pages(), review)
 
 
 def _lock(page: Page) -> Page:
@@ -168,7 +233,7 @@ def _lock(page: Page) -> Page:
         transfer_to_survivor(page.incident, incident)
     page.incident = incident
     if incident.resolved_at and not page.resolved_at:
-        resolve(page)
+        resolve(page, StopReason.RESOLVED)
     return page
 
 

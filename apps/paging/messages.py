@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 from django.conf import settings
-from django.utils.text import Truncator
 
+from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
 
-MAX_HEADLINE_LENGTH = 100
-
 
 def format_subject(page: Page) -> str:
-    """Return the severity, the service and what is wrong, without the measurements that follow in a detection."""
-    headline = page.title if page.alert_id else page.title.partition(". ")[0]
-    return _format_heading(page, Truncator(headline).chars(MAX_HEADLINE_LENGTH))
-
-
-def _format_heading(page: Page, text: str) -> str:
-    return f"{page.severity} {page.environment.service.name}: {text}"
+    """Return the severity, the service and what is wrong. The measurements are in the body."""
+    headline = page.headline or (page.title if page.alert_id else page.incident.title)  # older pages store none
+    return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 
 def format_body(page: Page) -> str:
@@ -27,7 +21,7 @@ def format_body(page: Page) -> str:
     location = f"{incident.reference} in {page.environment}"
     if incident.title != page.title:
         location += f": {incident.title}"
-    lines = [_format_heading(page, page.title), describe_alert(page), location]
+    lines = [f"{page.severity} {page.environment.service.name}: {page.title}", describe_alert(page), location]
     return "\n".join(line for line in lines if line)
 
 

@@ -24,6 +24,15 @@ class PageLevel(models.TextChoices):
     ADMINISTRATORS = "administrators", "administrators"
 
 
+class StopReason(models.TextChoices):
+    """Why a page was closed. The label completes "because"."""
+
+    RESOLVED = "resolved", "the incident was resolved"
+    MOVED = "moved", "the incident moved to another team"
+    LOWERED = "lowered", "the incident was lowered below P1"
+    DISMISSED = "dismissed", "the alert was classified as a false positive"
+
+
 class PageQuerySet(models.QuerySet["Page"]):
     def unresolved(self) -> "PageQuerySet":
         return self.filter(resolved_at=None)
@@ -45,13 +54,16 @@ class Page(OrganisationRow):
     deduplication_key = models.CharField(max_length=120)
     severity = models.CharField(max_length=2)
     title = models.TextField()
+    headline = models.TextField(default="", db_default="")  # the problem without figures, for a subject
     level = models.CharField(max_length=16, choices=PageLevel)
-    escalates_at = models.DateTimeField(null=True)  # null at an external pager and at the last level
+    escalates_at = models.DateTimeField(null=True)  # null at an external pager and after the last repeat
+    repeat_count = models.PositiveSmallIntegerField(default=0, db_default=0)
     triggered_at = models.DateTimeField()
-    routed_at = models.DateTimeField()  # if the incident moves after this, the recipients are reviewed
+    routed_at = models.DateTimeField()  # a move, lowering or dismissal applies only if it is later than this
     acknowledged_at = models.DateTimeField(null=True)
     acknowledged_by = TenantForeignKey("accounts.Person", null=True, related_name="+")  # null at an external pager
     resolved_at = models.DateTimeField(null=True)
+    stop_reason = models.CharField(max_length=16, choices=StopReason, default="", db_default="")
 
     objects = PageQuerySet.as_manager()
 

@@ -9,6 +9,7 @@ from django.db.models import Prefetch, QuerySet
 from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.paging.escalation import MAX_REPEATS
 from apps.paging.models import Page, PageLevel
 
 
@@ -28,6 +29,7 @@ class PagingStatus:
     page: Page
     other_page_count: int
     recipients: list[Recipient]
+    max_repeats: int = MAX_REPEATS
 
     @property
     def is_exhausted(self) -> bool:
@@ -76,7 +78,8 @@ def list_unacknowledged(incident: Incident) -> list[PagingStatus]:
 def describe_outcome(page: Page) -> str:
     """Explain why the page needs no further acknowledgement, or return "" if it is still triggered."""
     if page.resolved_at:
-        return "This page is closed. There is nothing to acknowledge."
+        because = f" because {page.get_stop_reason_display()}" if page.stop_reason else ""
+        return f"This page is closed{because}. There is nothing to acknowledge."
     if page.acknowledged_by:
         return f"Acknowledged by {page.acknowledged_by.name}. The page will not escalate."
     return "Acknowledged at the external pager." if page.acknowledged_at else ""

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, Rotation
 from apps.accounts.on_call.rotations import create_override
 from apps.detection.detections import record_detection
-from apps.detection.models import IncidentDetection
+from apps.detection.models import PageRequest
 from apps.incidents import lifecycle as incidents
 from apps.paging import alert_paging
 from apps.paging.models import Page
@@ -101,15 +101,19 @@ def test_escalation_reports_current_state_of_alert(team):
     assert "resolved at" in second.body
 
 
-@pytest.mark.parametrize("headline", ["v3.7.2 failed verification in production", "Errors " * 30])
-def test_subject_says_what_is_wrong_and_body_has_the_measurements(team, headline):
+@pytest.mark.parametrize("name", ["Shop", "Shop " * 15])
+@pytest.mark.parametrize("headline", ["v3.7. 2 failed verification", "Errors " * 25])
+def test_subject_says_what_is_wrong_and_body_has_the_measurements(team, name, headline):
+    team.environment.service.name = name
+    team.environment.service.save()
     measurements = "The error rate was 74.0% (74 of 100 requests). The limit is 1%."
-    record_detection(team.environment, title="Failed", description=f"{headline}. {measurements}", severity="P1")
+    record_detection(team.environment, title=headline, description=measurements, severity="P1")
     run_workers()
     [message] = mail.outbox
-    assert f"P1 {team.environment.service.name}: {headline[:60]}" in message.subject
-    assert "74" not in message.subject.partition(": ")[2]
-    assert len(message.subject) < 140
+    assert message.subject.startswith("P1 Shop")
+    assert headline[:27] in message.subject
+    assert "74" not in message.subject
+    assert len(message.subject) < 80
     assert measurements in message.body
 
 
@@ -125,7 +129,7 @@ def test_resolution_closes_page_and_drops_unsent_messages(team):
 @pytest.mark.parametrize(("severity", "page_count"), [("P1", 1), ("P2", 0)])
 def test_only_urgent_detection_pages_even_after_worker_outage(team, severity, page_count):
     record_detection(team.environment, title="Down", description="No responses", severity=severity)
-    IncidentDetection.objects.update(raised_at=timezone.now() - timedelta(hours=3))
+    PageRequest.objects.update(due_at=timezone.now() - timedelta(days=3))
     run_workers()
     assert len(list_paged_addresses()) == page_count
 

@@ -1,9 +1,10 @@
-"""Applies random sequences of alerts, merges, moves, acknowledgements, resolutions and worker kills.
+"""Applies random sequences of alerts, merges, moves, responders' decisions, schedule changes and worker kills.
 
 A kill stops a worker task at a random SQL statement and drops its database connection. Set PAGING_SEEDS to run more.
 """
 
 import os
+import re
 from collections import Counter, defaultdict
 from contextlib import suppress
 from random import Random
@@ -14,13 +15,16 @@ from django.db import connection
 
 from apps.core.exceptions import ApplicationError
 from apps.detection.models import Alert
+from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import move
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
+from apps.paging.escalation import MAX_REPEATS
 from apps.paging.models import Page
+from apps.paging.recipients import list_members
 from tests.communications.support.paging import (
     WORKER_TASKS,
     list_page_events,
@@ -73,12 +77,24 @@ class History:
         if incident := self.pick_incident():
             incidents.resolve(incident, by=self.team.primary, anyway=True)
 
+    def change_severity(self):
+        if incident := self.pick_incident():
+            incidents.change_severity(incident, by=self.team.primary, severity=self.pick(["P1", "P3"]))
+
+    def classify(self):
+        if incident := self.pick_incident():
+            set_verdict(incident, by=self.team.primary, is_real=self.pick([True, False]))
+
+    def take_command(self):
+        if incident := self.pick_incident():
+            incidents.take_command(incident, by=self.pick([self.team.primary, self.team.secondary]))
+
     def change_schedule(self):
         candidates = [None, None, self.team.primary, self.team.secondary]
         self.team.schedule(**{duty: self.pick(candidates) for duty in ("primary", "secondary", "manager")})
 
     def kill_workers(self):
-        skip_minutes(self.random.choice([0, 5]))
+        skip_minutes(self.random.choice([0, 5, 15]))
         for task in self.random.sample(WORKER_TASKS, len(WORKER_TASKS)):
             run_until_killed(task, self.random.randint(1, 45))
 
@@ -113,20 +129,27 @@ def assert_reached_someone_or_warned(alert):
     for page in pages.triggered():
         is_delivered = page.notifications.filter(state="delivered").exists()
         assert is_delivered or "page.undelivered" in list_page_events(page)
-    assert pages.unresolved().exists(), "a move must hand pages over, not drop them"
+        assert page.repeat_count <= MAX_REPEATS
+        if page.level != "pager":
+            paged_ids = set(page.notifications.values_list("person", flat=True))
+            assert {person.pk for person in list_members("primary", page.environment)} <= paged_ids
+    was_stopped = pages.filter(stop_reason__in=["lowered", "dismissed"]).exists()
+    assert pages.unresolved().exists() or was_stopped, "a move must hand pages over, not drop them"
 
 
 def assert_paged_once(move_count):
-    """Only a move to another team adds a page for an alert. An email resent after a kill keeps its Message-ID."""
+    """Only a move or a resumption adds a page for an alert. An email resent after a kill keeps its Message-ID."""
     move_pages = Page.objects.filter(deduplication_key__startswith="alarm:moved:")
     assert move_pages.count() <= move_count
-    pages_per_alert = Counter(Page.objects.exclude(pk__in=move_pages).values_list("alert", flat=True))
+    first_pages = Page.objects.exclude(pk__in=move_pages).exclude(deduplication_key__startswith="alarm:resumed:")
+    pages_per_alert = Counter(first_pages.values_list("alert", flat=True))
     assert set(pages_per_alert.values()) <= {1}
     message_ids = defaultdict(set)
     page_by_notification = {str(pk): page for pk, page in Notification.objects.values_list("pk", "page")}
     for message in mail.outbox:
         notification_id = message.extra_headers["Message-ID"].strip("<").partition("@")[0]
-        message_ids[message.to[0], page_by_notification[notification_id]].add(notification_id)
+        repeat = tuple(re.findall(r"This is repeat (\d)", message.body))
+        message_ids[message.to[0], page_by_notification[notification_id], repeat].add(notification_id)
     assert all(len(ids) == 1 for ids in message_ids.values())
 
 
@@ -140,7 +163,10 @@ def test_every_alert_pages_once_and_every_page_closes(team, pagerduty, provider_
         history.move: 2,
         history.acknowledge: 1,
         history.resolve: 1,
-        history.change_schedule: 1,
+        history.change_severity: 2,
+        history.classify: 1,
+        history.take_command: 1,
+        history.change_schedule: 2,
         history.kill_workers: 5,
         history.recover: 2,
     }

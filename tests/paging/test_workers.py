@@ -1,13 +1,11 @@
 """Paging while workers are busy, late or concurrent."""
 
-import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from smtplib import SMTPRecipientsRefused
 
 from django.core import mail
 from django.db import connection, transaction
-from django.db.models import Min
 
 from apps.communications.delivery import deliver_pages
 from apps.detection.detections import record_detection
@@ -17,8 +15,9 @@ from apps.incidents.models import Incident
 from apps.incidents.scope_changes import move
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.people.messages import enqueue_for_person
-from apps.paging import alert_paging, lifecycle, moves
+from apps.paging import alert_paging, lifecycle
 from apps.paging.models import Page
+from apps.timeline.consumers import consume_events
 from tests.communications.support.paging import list_paged_addresses, run_workers
 from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
@@ -74,7 +73,7 @@ def test_page_does_not_inherit_backoff_of_another_email(team, monkeypatch):
 def test_move_before_first_page_pages_once(team):
     team.send_alert("Payments are down")
     move(Alert.objects.get().incident, team.add_environment("search"), by=team.primary)
-    moves.transfer_pages()
+    consume_events()
     run_workers()
     assert list_paged_addresses() == [team.primary.email]
 
@@ -82,7 +81,6 @@ def test_move_before_first_page_pages_once(team):
 def test_simultaneous_alerts_merged_before_paging_are_each_named(team):
     team.send_alert("Payments are down")
     team.send_alert("Search is down", team.add_environment("search"))
-    Alert.objects.update(**Alert.objects.aggregate(paged_at=Min("paged_at")))  # as if in one webhook
     duplicate, survivor = Incident.objects.filter(detected=True)
     merge(duplicate, survivor, by=team.primary)
     run_workers()
@@ -95,8 +93,7 @@ def test_tasks_are_not_due_without_anyone_to_notify(team, chat):
     record_detection(team.environment, title="Slow", description="Slow responses", severity="P2")
     run_workers()
     assert not Page.objects.exists()
-    assert not moves.get_moved_incidents().exists()
-    assert not alert_paging.get_unannounced_detections().exists()
+    assert not alert_paging.get_due_requests().exists()
 
 
 def test_paging_does_not_lock_merged_incident(team):
@@ -114,7 +111,3 @@ def test_due_queries_use_indexes_of_large_tables(team):
     with transaction.atomic():
         connection.cursor().execute("SET LOCAL enable_seqscan = off")
         assert "Index Cond: (page_id = communications_page.id)" in lifecycle.get_due_pages().explain()
-        plan = moves.get_moved_incidents().explain()
-    event_scans = re.findall(r"Scan.* on timeline_event.*\n(.*)", plan)
-    assert event_scans
-    assert all("Cond: (incident_id = incidents_incident.id)" in condition for condition in event_scans)

@@ -30,6 +30,8 @@ SENTENCES = {
     "page.acknowledged": Sentence("acknowledged the page “{title}”"),
     "page.unanswered": Sentence("No one on call acknowledged “{title}”"),
     "page.undelivered": Sentence("No one on call could be reached about “{title}”"),
+    "page.exhausted": Sentence("The page “{title}” reached its limit of {limit} repeats"),
+    "page.stopped": Sentence("The page “{title}” stopped because {because}"),
     "page.resolved": Sentence("The page “{title}” was closed"),
     "alarm.raised": Sentence("Monitoring detected a problem", "{told}"),
     "watch.proposed": Sentence("A rollback was proposed automatically on behalf of {name}", "{told}"),

@@ -16,7 +16,7 @@ from apps.accounts.on_call.rotations import set_rotation
 from apps.communications.delivery import deliver_pages
 from apps.deployments.models import Environment
 from apps.notifications.models import Notification
-from apps.paging import alert_paging, external_pagers, lifecycle, moves
+from apps.paging import alert_paging, external_pagers, lifecycle
 from apps.paging.models import Page
 from apps.providers.models import Connection
 from apps.timeline.consumers import consume_events
@@ -30,8 +30,7 @@ from tests.incidents.factories import create_production_environment
 WORKER_TASKS = (
     lambda: consume_events() or 0,
     alert_paging.page_on_call,
-    alert_paging.page_for_new_alerts,
-    moves.transfer_pages,
+    lambda: lifecycle.review_unanswered_pages() or 0,
     lifecycle.advance_due_pages,
     external_pagers.queue_state_changes,
     deliver_pages,

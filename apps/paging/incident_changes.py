@@ -1,0 +1,111 @@
+"""Stops, resumes or hands over an incident's pages when the incident changes."""
+
+from __future__ import annotations
+
+from django.db.models import Q
+
+from apps.accounts.models import Person
+from apps.core.clock import database_now
+from apps.detection.events import ALARM_REVIEWED
+from apps.detection.models import IncidentDetection
+from apps.incidents.events import COMMAND_ASSIGNED, COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, SeverityChangeDetails
+from apps.incidents.models import URGENT_SEVERITIES, Incident
+from apps.incidents.scope import get_environment_ids, get_environments
+from apps.incidents.terms import is_urgent
+from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.paging import lifecycle, recipients
+from apps.paging.alert_paging import get_due_requests
+from apps.paging.models import Page, PageLevel, PageState, StopReason
+from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
+
+
+@event_handler("review pages", SEVERITY_CHANGED, ALARM_REVIEWED, COMMAND_TAKEN, COMMAND_ASSIGNED)
+def review_pages(event: Event) -> None:
+    """Stop the pages that a responder's decision made unnecessary, or page again if the event reverses one."""
+    incident = _lock_and_review(event)
+    if incident.resolved_at or not is_urgent(incident) or not _is_reversal(event, incident):
+        return
+    for environment in get_environments(incident):
+        pages = Page.objects.filter(incident=incident, environment=environment)
+        latest = pages.order_by("triggered_at").last()
+        if latest is None or latest.stop_reason not in (StopReason.LOWERED, StopReason.DISMISSED):
+            continue
+        if not pages.unresolved().exists() and not _is_about_to_page(incident, Q(environment=environment)):
+            cause = lifecycle.PageCause.from_page(latest, f"alarm:resumed:{latest.pk}", environment)
+            lifecycle.trigger(lifecycle.build_page(incident, cause), recipients.list_pagers(environment))
+
+
+def _lock_and_review(event: Event) -> Incident:
+    assert event.incident_id is not None
+    incident = lifecycle.lock_incident(event.incident_id)
+    for page in Page.objects.unresolved().filter(incident=incident).order_by("triggered_at"):
+        lifecycle.review(page)
+    return incident
+
+
+def _is_reversal(event: Event, incident: Incident) -> bool:
+    """Return whether the event made the incident urgent or confirmed its alert, with no dismissal since."""
+    detections = IncidentDetection.objects.filter(incident=incident)
+    if event.kind == SEVERITY_CHANGED.name:
+        is_dismissed_since = detections.filter(confirmed=False, reviewed_at__gt=event.occurred_at).exists()
+        return SeverityChangeDetails.parse(event.details).before not in URGENT_SEVERITIES and not is_dismissed_since
+    return event.kind == ALARM_REVIEWED.name and detections.filter(confirmed=True).exists()
+
+
+def _is_about_to_page(incident: Incident, *conditions: Q) -> bool:
+    requests = get_due_requests().filter(*conditions, incident=incident, severity__in=URGENT_SEVERITIES)
+    return requests.filter(Q(is_batch=False) | Q(alert__ended_at=None)).exists()
+
+
+@event_handler("transfer pages after a move", MOVED)
+def transfer_pages(move: Event) -> None:
+    """Close the old team's pages after an incident changes environment, and page the new team."""
+    incident = _lock_and_review(move)
+    later_moves = Event.objects.filter(incident=incident, kind=MOVED.name, seq__gt=move.committed_seq)
+    if incident.pk != move.incident_id or incident.resolved_at or later_moves.exists():
+        return
+    pages = list(Page.objects.unresolved().filter(incident=incident).order_by("severity", "triggered_at"))
+    if not any(page.routed_at < move.occurred_at for page in pages) and not _needs_first_page(incident, move):
+        return
+
+    affected_ids = get_environment_ids(incident)
+    new_team_pages = [page for page in pages if _is_with_new_team(page)]
+    old_team_pages = [page for page in pages if page not in new_team_pages and page.environment_id not in affected_ids]
+    unanswered_old_pages = [page for page in old_team_pages if page.state == PageState.TRIGGERED]
+    for page in old_team_pages:
+        lifecycle.resolve(page, StopReason.MOVED)
+
+    Page.objects.filter(pk__in=[page.pk for page in pages]).update(routed_at=database_now())
+    # A page's environment decides who may see it, so move the remaining pages out of unaffected environments.
+    open_pages = Page.objects.unresolved().filter(incident=incident)
+    open_pages.exclude(environment__in=affected_ids).update(environment=incident.environment)
+
+    needs_first_page = is_urgent(incident) and not new_team_pages
+    if not unanswered_old_pages and not needs_first_page:
+        return
+    key = f"alarm:moved:{move.pk}"
+    cause = lifecycle.PageCause(key, incident.severity, incident.title, incident.environment, headline=incident.title)
+    if replaced_pages := unanswered_old_pages or old_team_pages:
+        cause = lifecycle.PageCause.from_page(replaced_pages[0], key, incident.environment)
+    lifecycle.trigger(lifecycle.build_page(incident, cause), recipients.list_pagers(incident.environment))
+
+
+def _needs_first_page(incident: Incident, move: Event) -> bool:
+    """Return whether the new team must be paged although no page awaits a handover."""
+    roles = set(incident.environment.connections.values_list("role", flat=True))
+    has_only_chat = CHAT_ROLE in roles and PAGING_ROLE not in roles  # such a team learns of it from the chat
+    is_paged = incident.pages.filter(routed_at__gte=move.occurred_at).exists() or _is_about_to_page(incident)
+    return is_urgent(incident) and not has_only_chat and not is_paged
+
+
+def _is_with_new_team(page: Page) -> bool:
+    """Return whether the page has already reached the team of the incident's new primary environment."""
+    environment = page.incident.environment
+    if pagers := recipients.list_pagers(environment):  # the team's own paging services, such as PagerDuty
+        return page.notifications.filter(connection__in=pagers, page_level=PageLevel.PAGER).exists()
+
+    # Without a paging service, any recipient who can read the environment's incidents counts as its team.
+    people = Person.objects.filter(pk__in=page.notifications.values("person"), active=True)
+    return any(recipients.has_access(person, environment) for person in people)

@@ -1,0 +1,115 @@
+"""A page follows the present state of the schedule and the incident, and survives an upgrade."""
+
+from datetime import timedelta
+from importlib import import_module
+
+import pytest
+from django.db import connection
+from django.utils import timezone
+
+from apps.accounts.models import Person, Rotation
+from apps.accounts.on_call.rotations import create_override
+from apps.detection.models import Alert, PageRequest
+from apps.detection.verdicts import set_verdict
+from apps.incidents import lifecycle as incidents
+from apps.incidents.merging import merge
+from apps.paging import alert_paging
+from apps.paging.models import Page
+from apps.timeline.models import Event
+from tests.communications.support.paging import (
+    list_page_events,
+    list_paged_addresses,
+    list_pagerduty_states,
+    run_workers,
+    skip_minutes,
+)
+
+
+def decide(team, incident, reason, *, is_needed):
+    if reason == "lowered":
+        incidents.change_severity(incident, by=team.manager, severity="P1" if is_needed else "P3")
+    else:
+        set_verdict(incident, by=team.manager, is_real=is_needed)
+    run_workers()
+
+
+def test_new_primary_is_paged_and_deactivated_one_is_passed_over(team):
+    team.page()
+    now = timezone.now()
+    rotation = Rotation.objects.get(duty="primary")
+    create_override(rotation, by=team.admin, person=team.manager, starts_at=now, ends_at=now + timedelta(hours=1))
+    run_workers()
+    assert list_paged_addresses() == [team.primary.email, team.manager.email]
+    Person.objects.filter(pk__in=[team.primary.pk, team.manager.pk]).update(active=False)
+    run_workers()
+    assert list_paged_addresses()[2:] == [team.secondary.email]
+
+
+def test_unanswered_page_repeats_up_to_the_limit(team, browser_for):
+    team.schedule(secondary=None, manager=None)
+    page = team.page()
+    for _ in range(6):
+        skip_minutes(15)
+        run_workers()
+    assert sorted(list_paged_addresses()) == sorted([team.primary.email, team.admin.email] * 4)
+    assert list_page_events(page).count("page.exhausted") == 1
+    assert "limit of 3 repeats" in browser_for(team.primary).get(page.incident.get_absolute_url()).content.decode()
+
+
+@pytest.mark.parametrize("reason", ["lowered", "dismissed"])
+def test_page_stops_and_resumes_at_pager(team, pagerduty, provider_simulators, reason):
+    team.connect("paging", pagerduty)
+    incident = team.page().incident
+    decide(team, incident, reason, is_needed=False)
+    page = Page.objects.get(stop_reason=reason, escalates_at=None)
+    assert page.get_stop_reason_display() in Event.objects.get(kind="page.stopped").details["because"]
+    assert list_pagerduty_states(provider_simulators) == ["resolved"]
+    decide(team, incident, reason, is_needed=True)
+    assert list_pagerduty_states(provider_simulators) == ["resolved", "triggered"]
+
+
+@pytest.mark.parametrize("reason", ["lowered", "dismissed"])
+def test_decision_before_first_page_wakes_no_one_but_a_new_alert_does(team, reason):
+    team.send_alert("Payments are down")
+    decide(team, Alert.objects.get().incident, reason, is_needed=False)
+    assert list_paged_addresses() == []
+    assert team.page("Orders are down").state == "triggered"
+    assert list_paged_addresses() == [team.primary.email]
+
+
+def test_dismissal_spares_other_alerts(team):
+    incident = team.page().incident
+    other_page = team.page("Orders are down")
+    decide(team, incident, "dismissed", is_needed=False)
+    assert list(Page.objects.triggered()) == [other_page]
+
+
+def test_command_stops_only_earlier_pages_of_its_recipient(team, pagerduty):
+    page = team.page()
+    other_page = team.page("Billing is down", team.add_environment("billing", paging=pagerduty))
+    merge(other_page.incident, page.incident, by=team.manager)
+    incidents.take_command(page.incident, by=team.manager)
+    run_workers()
+    assert Page.objects.triggered().count() == 2
+    incidents.assign_command(page.incident, by=team.manager, commander=team.primary)
+    run_workers()
+    assert list(Page.objects.triggered()) == [other_page]
+    assert team.page("Orders are down").state == "triggered"
+
+
+def test_alerts_received_by_previous_version_page_once(team):
+    team.send_alert("Payments are down")
+    team.send_alert("Orders are down")
+    assert PageRequest.objects.all().delete()[0] == 2
+    run_workers()
+    assert list_paged_addresses() == [team.primary.email] * 2
+
+
+def test_migration_requests_owed_pages_and_repeats_none(team):
+    team.page()
+    team.send_alert("Search is down", team.add_environment("search"))
+    PageRequest.objects.all().delete()
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.detection.migrations.0018_page_requests").REQUEST_OWED_PAGES)
+    assert alert_paging.page_on_call() == 1
+    assert Page.objects.filter(alert__title="Search is down").exists()
