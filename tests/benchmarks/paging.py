@@ -128,7 +128,7 @@ def _hanging_calls(pagers: list[Connection], server: socket.socket, key: str) ->
     def keep_hanging() -> None:
         while not stopping.wait(0.25):
             accept_calls()
-            unfinished.filter(state="waiting", next_attempt_at__gt=Now()).update(next_attempt_at=Now(), attempts=0)
+            unfinished.filter(state="waiting", next_attempt_at__gt=Now()).update(next_attempt_at=Now())
         connections.close_all()
 
     for pager in pagers:
