@@ -127,7 +127,6 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/acceptance/test_faults.py", ("[paging-reset_after]",)),
     ExtendedGroup("tests/acceptance/test_two_machines.py"),
     ExtendedGroup("tests/faults/runner/test_campaign.py"),
-    ExtendedGroup("tests/faults/messages/test_campaign.py", ("test_escalation_survives",)),
     ExtendedGroup("tests/instance/test_audit_log_privileges.py::test_services_start_and_stop"),
     ExtendedGroup("tests/stories/test_disruptions.py"),
     ExtendedGroup("tests/stories/test_restart.py"),

@@ -1,4 +1,4 @@
-"""The checker detects each of sixteen seeded bugs, and passes the same scenario without the bug."""
+"""The checker detects each seeded bug, and passes the engine's scenarios without their bugs."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ import pytest
 from tests.faults import approval_scenarios, scenarios
 from tests.faults.bugs import BUGS, seed_bug
 from tests.faults.checker import find_violations
+from tests.faults.messages.campaign import run_campaign
+from tests.faults.messages.scenarios import EVENT_KINDS, Action, CrashPoint, Scenario, SeededBug
 from tests.faults.scenario_helpers import SCENARIOS, Trial
 from tests.rollbacks.conftest import scenario
 
@@ -54,3 +56,16 @@ def test_seeded_bug_is_detected(trial: Trial, name: str) -> None:
     with seed_bug(name):
         reported = find_violations(SCENARIOS[name].play(trial))
     assert BUGS[name].caught_by <= {violation.check for violation in reported}, reported
+
+
+@pytest.mark.parametrize(
+    ("bug", "crash"),
+    [
+        (SeededBug.CURSOR_BEFORE_HANDLER, Scenario(Action.REMINDER, CrashPoint.IN_HANDLER)),
+        (SeededBug.DELIVERED_BEFORE_SEND, Scenario(Action.ON_CALL_PAGE, CrashPoint.AFTER_CLAIM)),
+    ],
+)
+def test_seeded_message_bug_is_detected(tmp_path: Path, bug: SeededBug, crash: Scenario) -> None:
+    result = run_campaign([crash], [bug], keep=tmp_path)
+    lost_kinds = {violation.subject.split()[-1] for violation in result.violations if violation.check == "V28"}
+    assert EVENT_KINDS[crash.action] in lost_kinds

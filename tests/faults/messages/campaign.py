@@ -14,7 +14,6 @@ from typing import Any
 import httpx
 
 from tests.communications.fake_services import MailServer, mail_server
-from tests.detection.support.large_alert_groups import AUTHORIZATION
 from tests.faults.campaign import UNCONSUMED_EVENTS_SQL
 from tests.faults.evidence import Violation
 from tests.faults.messages.scenarios import EVENT_KINDS, Action, Scenario, SeededBug
@@ -51,7 +50,7 @@ def run_campaign(scenarios: Sequence[Scenario], bugs: Sequence[SeededBug] = (), 
                 on_call_services[slot.organisation].append(f"{slot.name}-api")
         seed_data = _call(rig, "seed", mail_port=server.server_address[1], on_call_services=on_call_services)
 
-        driver = Driver(rig, seed_data["sources"], bugs)
+        driver = Driver(rig, seed_data["sources"], seed_data["alert_headers"], bugs)
         driver.start(PROCESSES)
         killed = {scenario: driver.play(scenario, slot) for scenario, slot in zip(scenarios, rig.slots, strict=True)}
         healed_at = time.time()
@@ -89,8 +88,10 @@ def _wait_until(condition: Callable[[], object], description: str) -> None:
 class Driver:
     """Acts as the users and the monitoring system, and restarts the processes that die."""
 
-    def __init__(self, rig: Rig, sources: dict[str, str], bugs: Sequence[SeededBug]) -> None:
-        self.rig, self.sources = rig, sources
+    def __init__(
+        self, rig: Rig, sources: dict[str, str], alert_headers: dict[str, str], bugs: Sequence[SeededBug]
+    ) -> None:
+        self.rig, self.sources, self.alert_headers = rig, sources, alert_headers
         self.crash_points = rig.folder / "crash-points"
         self.crash_points.mkdir()
         self.env = {"CRASH_POINTS": str(self.crash_points), "SEEDED_BUGS": ",".join(bugs)}
@@ -161,7 +162,7 @@ class Driver:
             "startsAt": datetime.now(UTC).isoformat(),
             "labels": {"alertname": f"{service} is down", "service": service},
         }
-        self._request(f"/hooks/alertmanager/{self.sources[slot.organisation]}", {"alerts": [alert]}, AUTHORIZATION)
+        self._request(f"/hooks/alertmanager/{self.sources[slot.organisation]}", {"alerts": [alert]}, self.alert_headers)
 
     def _post(self, slot: Slot, role: str, path: str, body: dict[str, Any]) -> dict[str, Any]:
         headers = {"Authorization": f"Bearer {self.rig.people[slot.organisation][role].token}"}

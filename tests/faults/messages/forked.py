@@ -20,6 +20,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.detection.support.alert_state import connect
 from tests.detection.support.alerts import create_rule
+from tests.detection.support.large_alert_groups import AUTHORIZATION
 from tests.faults.checks.disclosure import v14_notifications_sent_once
 from tests.faults.checks.messages import v28_claimed_messages_arrive, v29_events_consumed_once
 from tests.faults.collecting import collect, read_journal
@@ -43,7 +44,7 @@ CHECKS = (v14_notifications_sent_once, v28_claimed_messages_arrive, v29_events_c
 
 
 def seed(*, mail_port: int, on_call_services: dict[str, list[str]]) -> dict[str, Any]:
-    """Add to the rig's seed data. Return the mailboxes, and the ID of each organisation's alert source.
+    """Add to the rig's seed data. Return the mailboxes, and each organisation's alert source with its headers.
 
     `on_call_services` are created without a pager, by organisation, so that their alerts page the user on call.
     """
@@ -72,7 +73,7 @@ def seed(*, mail_port: int, on_call_services: dict[str, list[str]]) -> dict[str,
         ]
         mailboxes += _add_followers(admin, environments, mail_port)
     consume_events()
-    return {"mailboxes": [asdict(mailbox) for mailbox in mailboxes], "sources": sources}
+    return {"mailboxes": [asdict(mailbox) for mailbox in mailboxes], "sources": sources, "alert_headers": AUTHORIZATION}
 
 
 def _add_followers(admin: Person, environments: list[Environment], mail_port: int) -> list[Mailbox]:
