@@ -22,6 +22,7 @@ from apps.accounts.scopes import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.chat.threads import enqueue_in_thread
+from apps.communications.approvals.approval_messages import format_request_subject
 from apps.communications.approvals.reachability import get_pending_approvers
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -31,7 +32,7 @@ from apps.deployments.schedule_models import Reservation
 from apps.incidents.models import Incident
 from apps.incidents.terms import is_urgent
 from apps.notifications.models import Notification, PersonalChannel
-from apps.notifications.outbox import RelatedObjects
+from apps.notifications.outbox import RelatedObjects, fit_subject
 from apps.notifications.people.chat_accounts import get_linked_accounts, get_mention_handles
 from apps.notifications.people.messages import REDACTED_TEXT, is_hidden_from
 from apps.notifications.personal_messages import RecipientChannels, notify_people
@@ -47,7 +48,15 @@ from apps.timeline.models import Event
 REMINDER_LEAD_TIME = timedelta(minutes=3)
 OVERDUE_GRACE_PERIOD = timedelta(minutes=5)
 OVERDUE_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})
-MAX_SUBJECT_LENGTH = 200
+SUBJECT_LABELS = {
+    events.OVERDUE.name: "Approval overdue",
+    events.ESCALATED.name: "Approval escalated",
+    events.ACKNOWLEDGEMENT_REQUIRED.name: "Acknowledgement needed",
+    events.ACKNOWLEDGEMENT_OVERDUE.name: "Acknowledgement overdue",
+    events.CONTROL_CHANGED.name: "Approval control weakened",
+    RESERVATION_REQUESTED.name: "Reserved environment requested",
+    DEACTIVATION_FAILED.name: "Could not deactivate the only administrator",
+}
 
 
 @dataclass(frozen=True)
@@ -68,7 +77,7 @@ class EventMessage(NamedTuple):
     reason: str
 
 
-def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: str) -> int:
+def _page_on_call(event: Event, request: ApprovalRequest, text: str) -> int:
     """Page the on-call engineer about an escalated approval request. Return the number of pages queued."""
     pager = find_connection(PAGING_ROLE, event.incident or request, event.organisation_id)
     if pager is None:
@@ -80,7 +89,7 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str, summary: st
         text,
         reason=deduplication_key,
         scopes=[get_scope(request)],
-        subject=summary[:MAX_SUBJECT_LENGTH],
+        subject=_format_subject(event, request),
         incident=event.incident,
         approval_request=request,
     )
@@ -127,7 +136,7 @@ def notify_of_event(event: Event) -> int:
         # Link the notifications below to the request, so that unsent ones are dropped once it is decided.
         related["approval_request"] = subject
         if urgent and event.kind == events.ESCALATED.name:
-            queued_count += _page_on_call(event, subject, text, summary)
+            queued_count += _page_on_call(event, subject, text)
 
     urgent_ids = {person.pk for person in recipients} if urgent else set()
     queued_count += notify_people(
@@ -135,7 +144,7 @@ def notify_of_event(event: Event) -> int:
         summary,
         reason=deduplication_key,
         scopes=scopes,
-        subject=summary,
+        subject=_format_subject(event, subject),
         link_url=link,
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids if is_overdue else (),
@@ -180,6 +189,14 @@ def post_and_mention(
                 **related,
             )
     return queued_count
+
+
+def _format_subject(event: Event, subject: ApprovalRequest | Reservation | None) -> str:
+    label = SUBJECT_LABELS[event.kind]
+    if isinstance(subject, ApprovalRequest):
+        return format_request_subject(label, subject)
+    topic = subject.environment if subject else event.details.get("title") or event.details.get("name", "")
+    return fit_subject(f"{label}: {{}}", topic)
 
 
 def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None) -> EventMessage:

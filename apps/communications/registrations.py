@@ -4,8 +4,7 @@ from apps.accounts.people.erasure import register_erasure_cleanup
 from apps.communications import direct_messages, erasure
 from apps.communications.approvals import approval_notifications
 from apps.communications.incidents import corrections, routes, scope_announcements
-from apps.communications.releases import failed_verifications
-from apps.releases.verification.hooks import register_failure_handler
+from apps.communications.releases import blocked_deployments, failed_verifications
+from apps.communications.runs import follow_up_alerts, group_notifications, outcomes, run_notifications
 
-register_failure_handler(failed_verifications.notify_of_failure)
 register_erasure_cleanup(erasure.erase_contact_data)

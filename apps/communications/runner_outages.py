@@ -17,7 +17,7 @@ from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
 from apps.deployments.models import EnvironmentConnection
-from apps.notifications.outbox import enqueue
+from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.time_format import format_local_time
 from apps.providers.models import Connection, Runner
@@ -49,9 +49,9 @@ def _report_organisation(organisation_id: UUID) -> int:
     for chat, affected_runners in _group_by_chat(runners).items():
         enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason, scopes=())
     channels = RecipientChannels(list_administrators(organisation_id), subject=None, organisation_id=organisation_id)
-    subject = (
-        f"Runner “{runners[0]}” is unavailable" if len(runners) == 1 else f"{len(runners)} runners are unavailable"
-    )
+    subject = fit_subject("Runner “{}” is unavailable", runners[0])
+    if len(runners) > 1:
+        subject = f"{len(runners)} runners are unavailable"
     notify_people(channels, _build_text(runners), reason=reason, scopes=(), subject=subject, link_url=link)
     return len(runners)
 

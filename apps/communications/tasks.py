@@ -4,8 +4,7 @@ from celery import shared_task
 
 from apps.communications import delivery, direct_messages, runner_outages
 from apps.communications.incidents import incident_notices
-from apps.communications.releases import blocked_deployments
-from apps.communications.runs import follow_up_alerts, group_notifications, run_notifications, stopped_runs
+from apps.communications.runs import stopped_runs
 
 
 @shared_task

@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import partial
 from uuid import UUID
 
-from django.db.models import Max, QuerySet
+from django.db.models import Max, Q, QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils.text import Truncator
@@ -19,6 +19,7 @@ from apps.health.models import ReleaseObservation
 from apps.incidents.models import Incident
 from apps.releases.targets.candidates import resolve_target
 from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
@@ -62,12 +63,27 @@ class VerificationFailure:
         return reverse("detection:failed_verification", args=[self.deployment.pk])
 
 
-def wake_monitors(deployment: Deployment) -> None:
-    """Have the environment's automatic rollback monitors run now. Call this in a transaction."""
-    watches = Watch.objects.filter(environment=deployment.environment_id, ended_at=None)
-    # A watch is one such monitor. Skip locked ones rather than wait: they see the failure at their next regular poll.
-    unlocked_watches = watches.order_by().select_for_update(skip_locked=True, no_key=True)
-    Watch.objects.filter(pk__in=unlocked_watches.values("pk")).update(next_check_at=Now())
+@event_handler("wake automatic rollback monitors", events.VERIFICATION_FAILED, events.VERIFICATION_INCONCLUSIVE)
+def wake_monitors(event: Event) -> None:
+    """Have the environment's automatic rollback monitors run now, instead of at their next regular poll."""
+    if failure := find_reported_failure(event):
+        Watch.objects.filter(environment=failure.deployment.environment_id, ended_at=None).update(next_check_at=Now())
+
+
+def find_reported_failure(event: Event) -> VerificationFailure | None:
+    """Return the failure that a verdict's event reports, unless the release was replaced before or has passed since."""
+    deployments = Deployment.objects.filter(organisation=event.organisation_id)
+    deployment = deployments.filter(Q(pk=event.subject_id) | Q(merged_ids__contains=[event.subject_id])).first()
+    if deployment is None:
+        return None
+    observations = ReleaseObservation.objects.filter(live_period__deployment=deployment, finished_at=event.occurred_at)
+    if observations.filter(live_period__ended_at__lte=event.occurred_at).exists():
+        return None
+    if event.kind == events.VERIFICATION_FAILED.name:
+        has_passed_since = filter_events(deployment, events.VERIFIED).filter(seq__gt=event.committed_seq).exists()
+        return None if has_passed_since else VerificationFailure.from_event(deployment, event)
+    regression = find_regression_during_outage(deployment)
+    return (find_failure(deployment) or regression) if regression else None
 
 
 def find_failure(deployment: Deployment) -> VerificationFailure | None:

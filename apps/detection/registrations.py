@@ -5,7 +5,6 @@ from apps.detection import alerts, failed_verifications, merging, pre_approvals,
 from apps.health.status import register_measurement_source
 from apps.incidents.merging import register_merge_handler
 from apps.providers.connections.webhooks import hook_received
-from apps.releases.verification.hooks import register_failure_handler
 
 # Approval requests: called when the last vote decides a request, or when it expires.
 register_decision_handlers(
@@ -23,5 +22,3 @@ register_merge_handler(merging.move_signals)
 
 # Pages: the health of each environment.
 register_measurement_source(thresholds.iter_measurements)
-
-register_failure_handler(failed_verifications.wake_monitors)

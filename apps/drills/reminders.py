@@ -17,7 +17,7 @@ from apps.drills.models import Drill
 from apps.drills.states import DrillState
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.incidents.next_step import DueItem
-from apps.notifications.outbox import enqueue
+from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.scoped_channels import find_connection
 
 REMINDER_LEAD_TIME = timedelta(days=7)
@@ -85,7 +85,7 @@ def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: 
     if not leader or not leader.email:
         return queued_count
     if email_connection := find_connection("mail", subject=None, organisation_id=organisation.pk):
-        subject = f"Drill: {upcoming.playbook.name}"[:200]
+        subject = fit_subject("Drill {}: {}", "overdue" if is_overdue else "due soon", upcoming.playbook.name)
         queued_count += enqueue(
             email_connection, text, subject=subject, recipients=[leader.email], reason=reason, scopes=()
         )

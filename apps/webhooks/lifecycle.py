@@ -18,6 +18,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
 from apps.core.locks import advisory_lock
 from apps.deployments.validation import clean_name
+from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers import encryption
 from apps.timeline.audit_log import SYSTEM, System, record_event
@@ -146,7 +147,7 @@ def disable_and_notify(endpoint: WebhookEndpoint, reason: DisabledReason) -> Non
         f"{event.text} Its events are queued until an administrator enables it.",
         reason=f"event:{event.pk}",
         scopes=(),
-        subject=f"Webhook endpoint “{endpoint}” was disabled",
+        subject=fit_subject("Webhook endpoint “{}” was disabled", endpoint),
         link_url=endpoint.get_absolute_url(),
     )
 

@@ -66,7 +66,7 @@ def test_approver_is_emailed_and_link_open_is_tracked(
     approval_request = create_approval_request(chatless_incident, ian)
     assert deliver_messages() == 1
     (mail,) = smtp_server.mails
-    assert (mail["To"], mail["Subject"].partition(" by ")[0]) == (mia.email, "Approval needed")
+    assert (mail["To"], mail["Subject"].partition(":")[0]) == (mia.email, "Approval needed")
     link = urlsplit(mail.get_body(("plain",)).get_content().split()[-1]).path
     assert browser_for(ian).get(link).url == "/incidents/"
     assert Notification.objects.get().opened_at is None, "opening by another user must not count"

@@ -22,7 +22,6 @@ TASKS_WITHOUT_ITEMS = {"delete old chat submissions", "delete unconfirmed subscr
 # Functions that leave the isolation to the one that they call.
 DELEGATES = {
     "anchor_audit_logs": "writer.write_due_anchors",
-    "announce_runs": "_announce_unhandled",
     "deliver_due": "delivery.deliver",
     "deliver_pages": "delivery.deliver",
     "deliver_anchors": "webhooks.deliver_pending",
@@ -32,7 +31,6 @@ DELEGATES = {
 }
 # Their loops only select or group values that are already in memory.
 ALLOWED_LOOPS = {
-    "announce_groups",
     "poll_due",
     "run_due_counts",
     "verify_all",

@@ -7,7 +7,6 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.communications.runs import group_notifications, run_notifications
 from apps.demo import seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
@@ -50,8 +49,6 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     seed.seed()
     seed.seed()
     consume_events()
-    run_notifications.announce_runs()
-    group_notifications.announce_groups()
     reminders.send_reminders()
 
     open_incident = Incident.objects.active().get()

@@ -8,7 +8,6 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.communications.releases.blocked_deployments import announce_blocked_deployments
 from apps.deployments.events import DEPLOYMENT_BLOCKED
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.personal_messages import RecipientChannels
@@ -18,6 +17,7 @@ from apps.releases.api.schemas import DeploymentResponse
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.tracking.registration import register_deployment
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.client.releases import format_registration
 from rollback_portal.sdk.shared import runner_jobs
@@ -55,6 +55,13 @@ def poll(scenario, monkeypatch):
     return apply
 
 
+def count_new_notices() -> int:
+    notices = Notification.objects.filter(reason__startswith="deployment-blocked:")
+    earlier_count = notices.count()
+    consume_events()
+    return notices.count() - earlier_count
+
+
 def list_blocked_versions() -> list[str]:
     return [event.details["version"] for event in Event.objects.filter(kind=DEPLOYMENT_BLOCKED.name).order_by("pk")]
 
@@ -68,7 +75,7 @@ def test_gate_and_page_give_the_step_until_the_hold_is_lifted(scenario, poll):
             assert any(REASON in warning for warning in warnings) == is_warned
         page = client.get(reverse("releases:service", args=[environment.service.slug]))
         assert (REASON in page.text) == bool(details)
-    assert (list_blocked_versions(), announce_blocked_deployments()) == ([], 0)
+    assert (list_blocked_versions(), count_new_notices()) == ([], 0)
 
 
 def test_registration_and_new_image_cause_one_email(scenario, poll):
@@ -78,12 +85,12 @@ def test_registration_and_new_image_cause_one_email(scenario, poll):
     response = DeploymentResponse.from_model(deployment, scenario.rae)
     assert REASON in response.verification.reason
     assert REASON in format_registration(response.model_dump())
-    assert announce_blocked_deployments() > 0
+    assert count_new_notices() > 0
 
     poll(blocked_images="shop:v9")
     poll(blocked_images="shop:v9")
 
-    assert (list_blocked_versions(), announce_blocked_deployments()) == (["v9", "shop:v9"], 0)
+    assert (list_blocked_versions(), count_new_notices()) == (["v9", "shop:v9"], 0)
     email = Notification.objects.get(person=scenario.rae, delivery_channel=PersonalChannel.MAIL)
     assert REASON in email.text
 
@@ -92,11 +99,11 @@ def test_older_runner_reports_a_pulled_release(poll):
     poll(blocked_release="pulled")
     assert list_blocked_versions() == ["v8"]
     poll()
-    assert announce_blocked_deployments() == 0, "the hold has been lifted"
+    assert count_new_notices() == 0, "the hold has been lifted"
 
 
 def test_archived_environment_is_not_announced(poll):
     environment = poll(blocked_images="shop:v9")
     environment.archived_at = timezone.now()
     environment.save(update_fields=["archived_at"])
-    assert (list_blocked_versions(), announce_blocked_deployments()) == (["shop:v9"], 0)
+    assert (list_blocked_versions(), count_new_notices()) == (["shop:v9"], 0)

@@ -23,7 +23,6 @@ from apps.notifications.models import Notification
 from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment
-from apps.releases.verification.hooks import handle_failure
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -70,7 +69,7 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     rotations.create_override(rotation, by=admin, person=cover, starts_at=now, ends_at=now + timedelta(hours=1))
     deployment = register_deployment(environment, by=registrant, version="v2", author=f"A <{author.email.upper()}>")
 
-    handle_failure(fail(deployment))
+    fail(deployment)
 
     assert list_notified() == ["Author", "Cover", "Registrant"]
     message = Notification.objects.get(urgent=True)

@@ -9,11 +9,13 @@ from django.core import mail
 from django.utils import timezone
 
 from apps.chat.models import ChatGroup
-from apps.communications.runs import run_notifications, stopped_runs
+from apps.communications.runs import stopped_runs
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
+from apps.timeline.consumers import consume_events
 from tests.accounts.conftest import sign_in
 from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
@@ -96,13 +98,12 @@ def test_approver_is_not_told_to_call_themselves(scenario: Scenario, settings: A
 
 def test_chat_is_notified_of_run_start_and_end(scenario: Scenario) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    assert run_notifications.announce_runs() == 0
     scenario.run(rollback, until=lambda run: run.steps.get().started_at is not None)
-    assert [run_notifications.announce_runs(), run_notifications.announce_runs()] == [1, 0]
+    consume_events()
     assert list_chat_messages("started:")[0].startswith("Started: Roll back portal")
     scenario.run(rollback)
-    assert [run_notifications.announce_runs(), run_notifications.announce_runs()] == [1, 0]
-    assert "production stays on v2.30.4 until someone rolls forward" in list_chat_messages("ended:")[0]
+    consume_events()
+    assert "the deploy gate refuses everything except v2.30.4" in list_chat_messages("ended:")[0]
 
 
 def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -> None:
@@ -112,12 +113,36 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
     failing_check = "  - {name: It answers, check: {path: /api/health, status: 299, within_seconds: 1}}\n"
     rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + failing_check)))
     assert rollback.state == "failed"
-    assert run_notifications.announce_runs() > 0
-    assert run_notifications.announce_runs() == 0, "a run is announced only once"
-    mail = Notification.objects.get(connection=resend, reason__startswith="ended:")
-    assert (mail.subject, mail.person) == ("Failed: Roll back portal production to v2.30.4", scenario.rae)
+    consume_events()
+    assert list_chat_messages("started:") == [], "it had ended by then"
+    mail = Notification.objects.get(connection=resend, reason__startswith="ended:", person=scenario.rae)
+    assert mail.subject == "portal production: rollback RB-1 failed"
     assert "Last seen live: v2.30.4" in mail.text
     assert "Changed, not undone: Put the previous version back" in mail.text
+
+
+def test_run_that_switches_no_release_and_posts_in_chat_still_emails_its_outcome(scenario: Scenario) -> None:
+    playbook = MAINTENANCE_PLAYBOOK.replace("  - {name: Look at the data, human: Compare the newest rows.}\n", "")
+    rollback = scenario.approve(scenario.propose(playbook + "  - {name: Tell, use: chat.post, with: {text: Done}}\n"))
+    consume_events()
+    assert scenario.run(rollback).state == "succeeded"
+    consume_events()
+    assert list_chat_messages("ended:") == []
+    emails = Notification.objects.filter(reason__startswith="ended:")
+    assert sorted(emails.values_list("person__name", flat=True)) == ["Ava", "Cleo", "Rae"]
+    assert emails[0].subject == "portal production: rollback RB-1 completed"
+    for sentence in ("Last seen live: v2.31.0", "Whether it helped is unknown", "No rollback blocks new releases"):
+        assert sentence in emails[0].text
+
+
+def test_outcome_is_sent_only_for_a_cancelled_run_that_was_approved(scenario: Scenario) -> None:
+    lifecycle.cancel(scenario.propose(ONLY_HOSTING), by=scenario.rae, reason="Wrong target")
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    scenario.run(lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out"))
+    consume_events()
+    email = Notification.objects.get(reason__startswith="ended:", person=scenario.rae)
+    assert email.subject == "portal production: rollback RB-2 cancelled"
+    assert "The fix is out" in email.text
 
 
 def test_chat_step_mentions_playbook_role_but_not_role_in_incident_title(scenario: Scenario) -> None:

@@ -18,6 +18,7 @@ from apps.approvals.rules.slots import format_approvers
 from apps.chat import group_progress
 from apps.communications.approvals.reachability import get_pending_approvers
 from apps.incidents.labels import get_label
+from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.rollbacks.commits.code_changes import find_fetched_changes
 from apps.rollbacks.planning.remarks import list_remarks
@@ -43,9 +44,11 @@ class ApprovalMessage:
         self.origin_text = _describe_assistant_origin(first)
         deadline = format_deadline(requests)
         if all(map(needs_no_approvers, requests)):
-            self.subject = f"Ready to start (expires {deadline}): {first.decision_title}"
+            self.subject = format_request_subject("Ready to start", first)
+            self.headline = f"Ready to start (expires {deadline}): {first.decision_title}"
         else:
-            self.subject = f"Approval needed by {deadline}: {first.decision_title}"
+            self.subject = format_request_subject("Approval needed", first)
+            self.headline = f"Approval needed by {deadline}: {first.decision_title}"
 
     def render(self, visibility: Visibility, *, is_in_thread: bool = False) -> str:
         """Return the message text for a reader who may see the environments in `visibility`.
@@ -57,7 +60,7 @@ class ApprovalMessage:
         if group_status:  # the message covers several environments, and the reader may not see all of them
             visible_requests = [request for request in self.requests if visibility.includes(get_scope(request))]
 
-        lines = [self.subject]
+        lines = [self.headline]
         if incident := self.requests[0].incident:
             title_visibility = FULL_VISIBILITY if is_in_thread else visibility
             lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
@@ -90,6 +93,15 @@ class ApprovalMessage:
         if risks:
             lines.append(f"Risk: {_summarise_statements(risks)}")
         return lines + remarks[:MAX_REMARKS]
+
+
+def format_request_subject(label: str, request: ApprovalRequest, title: str = "") -> str:
+    """Return "label: title", and add the service if the title lacks it or loses it when shortened."""
+    title = title or request.decision_title
+    subject = fit_subject(f"{label}: {{}}", title)
+    if request.joint_id or request.service is None or request.service.name in subject:
+        return subject
+    return fit_subject(f"{label} for {{}}: {{}}", request.service.name, title)
 
 
 def _describe_assistant_origin(approval_request: ApprovalRequest) -> str:

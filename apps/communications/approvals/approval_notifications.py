@@ -154,8 +154,9 @@ def remind_approvers(event: Event) -> int:
 
     deadline = approval_messages.format_deadline(requests)
     approvers, missing_roles = _select_reminded(approval_request, requests, event)
-    subject = f"Reminder: approval needed by {deadline}: {approval_request.decision_title}"
-    body = f"{subject}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
+    label = f"Reminder: approval needed by {deadline}"
+    headline = f"{label}: {approval_request.decision_title}"
+    body = f"{headline}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     scopes = [get_scope(request) for request in requests]
     text = f"{body}\n{get_request_url(approval_request)}"
@@ -169,7 +170,7 @@ def remind_approvers(event: Event) -> int:
     return queued_count + notify_people(
         RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
         body,
-        subject=subject,
+        subject=approval_messages.format_request_subject(label, approval_request),
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids,

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from email.utils import parseaddr
 
 from django.conf import settings
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
@@ -17,56 +17,72 @@ from apps.accounts.visibility import can_see
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.configuration_models import format_variables
-from apps.deployments.events import DEPLOYMENT_REGISTERED
+from apps.deployments.events import DEPLOYMENT_REGISTERED, VERIFICATION_FAILED, VERIFICATION_INCONCLUSIVE
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.detection.failed_verifications import filter_events, find_failure, find_regression_during_outage
+from apps.detection.failed_verifications import filter_events, find_reported_failure
 from apps.detection.one_click_rollback import may_roll_back
+from apps.health.models import ReleaseObservation
+from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
+
+NOTICE_PREFIX = "verification-failed:"  # `reason` prefix, followed by the failure's `event_id`
 
 
-def notify_of_failure(deployment: Deployment) -> int:
-    """Notify people that a deployment failed its health verification, and return how many messages were queued.
+@event_handler("announce failed verifications", VERIFICATION_FAILED, VERIFICATION_INCONCLUSIVE)
+def notify_of_failure(event: Event) -> None:
+    """Notify people that a deployment failed its health verification.
 
     Recipients are the users on call and the deployment's authors, plus others if none of those could roll back.
     In production, the first user on call is also phoned, and their quiet hours are overridden.
     """
-    failure = find_failure(deployment) or find_regression_during_outage(deployment)
+    failure = find_reported_failure(event)
     if failure is None:
-        return 0
+        return
+    deployment = failure.deployment
     environment = deployment.environment
+    is_live = environment.live_id == deployment.pk
     shifts = schedule.list_on_call(environment.organisation_id)
     on_call = filter_authorised([shift.person for shift in shifts], environment)
     recipients = filter_authorised([*on_call, *list_authors(deployment)], environment)
     audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
 
-    reason = f"verification-failed:{failure.event_id}"  # the deduplication key
+    reason = f"{NOTICE_PREFIX}{failure.event_id}"  # the deduplication key
     details = failure.summary
     if deployment.env_changes:
         details += f" Changed variables: {format_variables(deployment.changed_variables)}."
     advice = "Check the dependency first." if failure.had_failing_dependency else "Review it and roll back if needed."
-    body = f"{failure.title}.\n{details}\n{advice}"
+    body = f"{failure.title}.\n{details}\n{advice if is_live else 'It is no longer live.'}"
     scopes = [get_scope(environment)]
-    queued_count = 0
     # Post only in the environment's own chat, because members of other chats may not have access to the environment.
     for chat in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
         text = body if is_internal_chat(chat.connection) else f"{failure.title}."
         text += f"\n{settings.BASE_URL}{failure.path}"
-        queued_count += post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)
+        post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)
 
-    paged_ids = {on_call[0].pk} if on_call and environment.is_production else set()
-    queued_count += notify_people(
+    problem = "is unhealthy and a dependency is failing" if failure.had_failing_dependency else "failed verification"
+    paged_ids = {on_call[0].pk} if on_call and is_live and environment.is_production else set()
+    notify_people(
         audience,
         body,
         reason=reason,
         scopes=scopes,
-        subject=failure.title,
+        subject=fit_subject(f"{{}}: {{}} {problem}", environment, deployment.version),
         link_url=failure.path,
         urgent_ids=paged_ids,
         phone_alert_ids=paged_ids,
     )
-    return queued_count
+
+
+def build_notice_filter(deployment: Deployment) -> Q:
+    """Return the filter for the notifications about the deployment's failed verifications."""
+    regressions = ReleaseObservation.objects.filter(live_period__deployment=deployment, had_failing_dependency=True)
+    failures = filter_events(deployment, VERIFICATION_FAILED)
+    failure_ids = [*failures.values_list("pk", flat=True), *regressions.values_list("pk", flat=True)]
+    return Q(*(Q(reason__startswith=f"{NOTICE_PREFIX}{pk}") for pk in failure_ids), _connector=Q.OR)
 
 
 def add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:

@@ -1,21 +1,20 @@
-"""Warns in chat when the follow-up checks after a rollback fail or are inconclusive."""
+"""Warns when a rollback turns out not to have helped, or its follow-up checks do not pass."""
 
 from __future__ import annotations
 
-from datetime import timedelta
-
 from django.conf import settings
-from django.db.models import QuerySet
-from django.db.models.functions import Now
-from django.urls import reverse
 
 from apps.accounts.scopes import get_scope
 from apps.chat.threads import enqueue_in_thread
-from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
+from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
+from apps.communications.runs.run_messages import describe_deploy_block
+from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
-from apps.rollbacks.models import FollowUpStage
+from apps.rollbacks import events
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StageState
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 WARNING_BY_STATE = {
     StageState.FAILED: "failed its follow-up checks",
@@ -23,36 +22,39 @@ WARNING_BY_STATE = {
 }
 
 
-def get_failed_stages() -> QuerySet[FollowUpStage]:
-    """Return the stages that ended as failed or unknown in the last hour."""
-    return FollowUpStage.objects.filter(
-        state__in=sorted(WARNING_BY_STATE),
-        finished_at__gt=Now() - timedelta(hours=1),
-        rollback__environment__archived_at=None,
-    )
+@event_handler("warn of ineffective rollbacks", events.DID_NOT_HELP)
+def warn_of_ineffective_rollback(event: Event) -> None:
+    """Notify the recipients of the outcome, unless the outcome message has the result or is still to come."""
+    run = Rollback.objects.get(pk=event.subject_id)
+    outcomes = run.incident.notifications.filter(reason__startswith=f"{OUTCOME_PREFIX}{run.group_or_self.pk}")
+    if not run.group_or_self.finished_at or outcomes.filter(created_at__gt=event.recorded_at).exists():
+        return
+    advice = f"Check the other environments of {run.group.reference} too." if run.group else "Look for another cause."
+    text = "\n".join([event.text, advice, *describe_deploy_block(run)])
+    subject = fit_subject("{}: rollback {} did not help", run.environment, run.reference)
+    reason = f"did-not-help:{run.group_or_self.pk}"
+    send_outcome([run], lambda visibility: text, subject=subject, reason=reason, link_url=run.get_absolute_url())
 
 
-@periodic_task("warn of failed follow-up checks", interval_seconds=5, due=[get_failed_stages])
-def queue_warnings() -> int:
-    """Queue one warning for each recently failed stage. Return how many."""
-    failed_stages = get_failed_stages().select_related("rollback__incident", "rollback__service", "rollback__group")
-    return sum(process_each(failed_stages, _queue_warning))
+@event_handler("warn of failed follow-up checks", events.STAGE_FAILED, events.STAGE_UNKNOWN)
+def warn_of_follow_up_checks(event: Event) -> None:
+    """Warn the incident's chat. The first failure also goes to the recipients of the outcome."""
+    run = Rollback.objects.get(pk=event.subject_id)
+    state = StageState.FAILED if event.kind == events.STAGE_FAILED.name else StageState.UNKNOWN
+    stage = run.stages.filter(state=state, title=event.details["stage"]).last()
+    if stage is None or run.environment.archived_at:
+        return
+    text = f"{run.service.slug} {WARNING_BY_STATE[state]} after {run.reference}.\n{stage.message}".strip()
+    reason = f"not-well:{run.group_or_self.pk}:{state}"  # one warning of each kind, however many runs a group has
+    if state == StageState.FAILED and not run.is_unattended_drill:
+        subject = fit_subject("{}: follow-up checks failed after {}", run.environment, run.reference)
+        send_outcome([run], lambda visibility: text, subject=subject, reason=reason, link_url=run.get_absolute_url())
 
-
-def _queue_warning(stage: FollowUpStage) -> int:
-    """Warn the incident's chat that follow-up checks after a rollback did not pass. Return the number queued."""
-    run = stage.rollback
-    chat = find_connection(CHAT_ROLE, run.incident, run.organisation_id)
-    if chat is None:
-        return 0
-    link = settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])
-    headline = f"{run.service.slug} {WARNING_BY_STATE[StageState(stage.state)]} after {run.reference}."
-    lines = [headline, stage.message, link]
-    reason = f"not-well:{stage.pk}"  # the deduplication key
-    if run.group:  # a coordinated rollback gets one warning of each kind, however many of its runs have the problem
-        reason = f"not-well:{run.group_id}:{stage.state}"
-        group_url = settings.BASE_URL + run.group.get_absolute_url()
-        lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
-    return enqueue_in_thread(
-        chat, "\n".join(filter(None, lines)), reason=reason, scopes=[get_scope(run)], incident=run.incident
-    )
+    if chat := find_connection(CHAT_ROLE, run.incident, run.organisation_id):
+        lines = [text, settings.BASE_URL + run.get_absolute_url()]
+        if run.group:
+            group_url = settings.BASE_URL + run.group.get_absolute_url()
+            lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
+        else:
+            reason = f"not-well:{stage.pk}"
+        enqueue_in_thread(chat, "\n".join(lines), reason=reason, scopes=[get_scope(run)], incident=run.incident)

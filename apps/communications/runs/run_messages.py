@@ -9,15 +9,20 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.visibility import Visibility as ScopeVisibility
+from apps.approvals.rules.slots import join_names
 from apps.chat import group_progress
-from apps.deployments.models import Pin
+from apps.communications.approvals.approval_messages import format_request_subject
 from apps.health.status import get_health
+from apps.notifications.outbox import fit_subject
+from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.rollbacks.states import RollbackState
+from apps.rollbacks.verification import effectiveness
 from apps.status_pages.updates.message_templates import list_templates
 from apps.timeline.models import Visibility
 
@@ -47,8 +52,8 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
     failure = build_summary(run, plan, steps)
     if failure is None:
         return None
-    subject = f"Action needed: {run.approval_request.title}"
-    lines = [subject]
+    subject = format_request_subject("Action needed", run.approval_request, run.title)
+    lines = [f"Action needed: {run.title}"]
     # Warn about temporary settings that the run has left on, such as a maintenance page.
     for toggle in list_active_toggles(run, plan, steps):
         impact = VISITOR_IMPACT.get(toggle.name, "")
@@ -70,9 +75,9 @@ def build_stopped_group_message(
 ) -> StoppedMessage:
     """Build a coordinated rollback's message: the version in each environment, then why its members have stopped."""
     group = status.group
-    subject = f"Action needed: {group.title}"
+    subject = fit_subject("Action needed: {}", group.title)
     stuck_members = group_progress.filter_visible(list(member_messages), visibility)[:MAX_MEMBERS_DETAILED]
-    lines = [subject, group.reason, *group_progress.describe_stages(status, visibility)]
+    lines = [f"Action needed: {group.title}", group.reason, *group_progress.describe_stages(status, visibility)]
     lines += [f"\n{member_messages[member].body}" for member in stuck_members]
     return StoppedMessage(subject, "\n".join(lines), group.get_absolute_url())
 
@@ -87,33 +92,83 @@ def format_started_message(run: Rollback) -> str:
         if is_start_message and "[[" not in template.text:  # "[[" marks an unfilled placeholder
             body = template.text or body
             break
-    return f"Started: {run.approval_request.title}\n{body}\n{_build_run_url(run)}"
+    return f"Started: {run.approval_request.title}\n{body}\n{settings.BASE_URL}{run.get_absolute_url()}"
+
+
+def format_ended_subject(run: Rollback) -> str:
+    if _has_switched_release(run):
+        manner = " automatically" if _is_automatic(run) else ""
+        return fit_subject(f"{{}} was rolled back{manner} to {{}}", run.environment, run.target.version)
+    kind = "rollback" if run.kind == "rollback" else "roll-forward"
+    result = "completed" if run.state == RollbackState.SUCCEEDED else run.get_state_display().lower()
+    return fit_subject(f"{{}}: {kind} {run.reference} {result}", run.environment)
 
 
 def format_ended_message(run: Rollback) -> str:
-    """Format the message with a run's outcome and its consequences."""
-    if failure := load_summary(run):  # None unless the run is stuck, has failed or was cancelled
-        lines = [
-            f"{run.get_state_display()}: {run.approval_request.title}",
-            f"{run.incident.severity} {run.incident.title}",
-            *failure.lines,
-            _describe_health(run),
-        ]
-        return "\n".join([*lines, _build_run_url(run)])
-    lines = [f"Completed: {run.approval_request.title}", "All required steps and checks passed.", _describe_health(run)]
-    blocks_new_releases = Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists()
-    if blocks_new_releases:
-        environment_name = run.environment.name
-        version = run.target.version
-        lines.append(f"Releases are blocked: {environment_name} stays on {version} until someone rolls forward.")
-    return "\n".join([*lines, settings.BASE_URL + run.incident.get_absolute_url()])
+    """Describe what a run changed, whether that helped, what is now blocked, and how to deploy again."""
+    has_succeeded = run.state == RollbackState.SUCCEEDED
+    label = "Completed" if has_succeeded else run.get_state_display()
+    lines = [f"{label}: {run.title}"]
+    if run.incident.environment_id == run.environment_id:  # otherwise a reader may have no access to the incident
+        lines.append(f"{run.incident.severity} {run.incident.reference}: {run.incident.title}")
+    if _is_automatic(run):
+        lines.append(f"It started automatically under a pre-approval, in the name of {run.requester.name}.")
+    if failure := load_summary(run):  # None unless the run has failed or was cancelled
+        lines += failure.lines
+    elif run.previous and _has_switched_release(run):
+        lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
+    else:
+        lines.append("All required steps and checks passed." if has_succeeded else run.reason)
+        lines.append(f"Last seen live: {run.environment.live or 'Unknown'}")
+    return "\n".join([*lines, "", *describe_effect(run), _describe_health(run), "", *describe_deploy_block(run)])
+
+
+def _has_switched_release(run: Rollback) -> bool:
+    """Return whether a rollback succeeded and made another version live. Its pin is the evidence of the switch."""
+    if run.state != RollbackState.SUCCEEDED or run.kind != "rollback" or run.previous is None:
+        return False
+    return run.previous.version != run.target.version and run.environment.pins.filter(rollback_id=run.pk).exists()
+
+
+def _is_automatic(run: Rollback) -> bool:
+    return run.approval_request.pre_approval_id is not None
+
+
+def describe_effect(run: Rollback) -> list[str]:
+    """State whether a rollback helped. The assessment needs at least three minutes of measurements."""
+    if result := effectiveness.find_result(run):
+        return [result.text]
+    if effectiveness.get_unassessed_runs().filter(pk=run.pk).exists():
+        return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
+    is_completed_rollback = run.kind == "rollback" and run.state == RollbackState.SUCCEEDED
+    return (
+        ["Whether it helped is unknown, because the portal does not assess this run."] if is_completed_rollback else []
+    )
+
+
+def describe_deploy_block(run: Rollback) -> list[str]:
+    """State what blocks deployments to the run's environment now, and how to deploy again."""
+    environment = run.environment
+    pin = get_active_pin(environment)
+    if pin is None:
+        if run.previous and run.previous.rolled_back_by:
+            return [f"The deploy gate refuses {run.previous.version}, which was rolled back. Deploy a new release."]
+        return ["No rollback blocks new releases at the deploy gate."]
+    exempt_versions = environment.deployments.filter(pk__in=pin.exempt_deployment_ids).values_list("version", flat=True)
+    allowed = join_names(list(dict.fromkeys([pin.deployment.version, *exempt_versions])), "and")
+    path = reverse("releases:redeployments", args=[environment.service.slug, environment.name])
+    lines = [
+        f"Releases are blocked: without approval, the deploy gate refuses everything except {allowed}.",
+        f"To deploy again, submit the root cause and added tests for approval: {settings.BASE_URL}{path}",
+    ]
+    if environment.hold_reason:
+        lines.append(environment.hold_reason)
+    elif pin.holds:
+        lines.append(f"Even then, {environment.name} stays on {pin.deployment.version} until someone rolls forward.")
+    return lines
 
 
 def _describe_health(run: Rollback) -> str:
     """Describe the latest measurement against its threshold, or state that there is none."""
     health = get_health(run.environment)
     return f"Service health: {health.text}." if health.text else "No service health data is available."
-
-
-def _build_run_url(run: Rollback) -> str:
-    return settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])

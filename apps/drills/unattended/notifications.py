@@ -13,28 +13,30 @@ from apps.accounts.visibility import can_see
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.models import EnvironmentConnection
 from apps.drills.models import Drill, DrillSchedule, Outcome
+from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 
 
 def notify_of_result(schedule: DrillSchedule, drill: Drill) -> None:
     """Queue the drill's result and its reason."""
     result = "Skipped" if drill.is_skipped else Outcome(drill.outcome).label
-    subject = f"{result}: drill of “{schedule.playbook.name}” in {schedule.environment}"
+    template = result + ": drill of “{}” in {}"
     explanation = drill.lessons  # an unattended drill stores the summary of its result in this field
-    _notify(schedule, subject, explanation, link=drill.get_absolute_url(), key=f"drill-result:{drill.pk}")
+    _notify(schedule, template, explanation, link=drill.get_absolute_url(), key=f"drill-result:{drill.pk}")
 
 
 def notify_of_end(schedule: DrillSchedule, reason: str) -> None:
     """Queue a message that no further drill will run."""
-    subject = f"Unattended drills of “{schedule.playbook.name}” in {schedule.environment} have ended"
+    template = "Unattended drills of “{}” in {} have ended"
     link = reverse("drills:plan", args=[schedule.playbook.slug]) + "?mode=unattended"
-    _notify(schedule, subject, reason, link=link, key=f"drill-schedule-ended:{schedule.pk}")
+    _notify(schedule, template, reason, link=link, key=f"drill-schedule-ended:{schedule.pk}")
 
 
-def _notify(schedule: DrillSchedule, subject: str, explanation: str, *, link: str, key: str) -> None:
+def _notify(schedule: DrillSchedule, template: str, explanation: str, *, link: str, key: str) -> None:
     """Post to the environment's chat and notify the recipients directly. `key` deduplicates the messages."""
     recipients = _list_recipients(schedule)
-    text = f"{subject}\n{explanation}"
+    names = (schedule.playbook.name, schedule.environment)
+    text = f"{template.format(*names)}\n{explanation}"
     scopes = [get_scope(schedule)]
     chat_links = EnvironmentConnection.objects.filter(environment=schedule.environment, role="chat")
     for chat_link in chat_links.select_related("connection"):
@@ -42,7 +44,7 @@ def _notify(schedule: DrillSchedule, subject: str, explanation: str, *, link: st
             chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", reason=key, scopes=scopes
         )
     channels = RecipientChannels(recipients, schedule.environment, schedule.organisation_id)
-    notify_people(channels, text, reason=key, scopes=scopes, subject=subject[:200], link_url=link)
+    notify_people(channels, text, reason=key, scopes=scopes, subject=fit_subject(template, *names), link_url=link)
 
 
 def _list_recipients(schedule: DrillSchedule) -> list[Person]:

@@ -26,7 +26,6 @@ from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, sampling, verdict_storage
 from apps.releases.verification.baseline import collect_baseline
 from apps.releases.verification.decision import Verdict
-from apps.releases.verification.hooks import handle_failure
 from apps.releases.verification.interruptions import MAX_INTERRUPTION
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
@@ -344,7 +343,7 @@ def _save_samples(observation: ReleaseObservation, samples: Sequence[Verificatio
 
 
 def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
-    """Schedule the next check, or finish the observation and respond to a failure of the live release."""
+    """Schedule the next check, or finish the observation."""
     period = observation.live_period
     if verdict.state == VerificationState.PENDING:
         observation.next_check_at = _get_next_check_at(observation, now)
@@ -352,11 +351,7 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
         verdict_storage.store(period.deployment, verdict, now)
         return
     verdict_storage.finish(observation, verdict, now)
-    if period.ended_at:
-        return
-    if verdict.state == VerificationState.FAILED or (verdict.found_regression and verdict.had_failing_dependency):
-        handle_failure(period.deployment)
-    if verdict.had_failing_dependency:
+    if verdict.had_failing_dependency and not period.ended_at:
         request_verification(period.deployment)
 
 

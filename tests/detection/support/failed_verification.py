@@ -5,21 +5,21 @@ from django.db import transaction
 from apps.accounts.roles.changes import create_role, set_grant
 from apps.deployments import events
 from apps.deployments.models import Deployment
-from apps.releases.verification.hooks import handle_failure
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 
 REASON = "18 of 60 requests failed (30%)."
 
 
-@transaction.atomic
 def fail(deployment):
-    """Store a failed verdict as the observer does."""
+    """Store a failed verdict as the observer does, and run the handlers of its event."""
     Deployment.objects.filter(pk=deployment.pk).update(verification_state="failed", verification_reason=REASON)
     deployment = Deployment.objects.get(pk=deployment.pk)
     details = {"service": deployment.service.name, "environment": deployment.environment.name, "reason": REASON}
-    record_event(events.VERIFICATION_FAILED, deployment, by=SYSTEM, version=deployment.version, **details)
-    handle_failure(deployment)
+    with transaction.atomic():
+        record_event(events.VERIFICATION_FAILED, deployment, by=SYSTEM, version=deployment.version, **details)
+    consume_events()
     return deployment
 
 

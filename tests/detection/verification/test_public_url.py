@@ -8,8 +8,10 @@ from apps.core.clock import frozen_at
 from apps.deployments import lifecycle
 from apps.deployments.monitoring import MonitoringChange
 from apps.health.models import VerificationSample
-from apps.releases.verification import hooks
+from apps.notifications.models import Notification
 from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES
+from apps.timeline.consumers import consume_events
+from tests.detection.support.failed_verification import add_person
 from tests.detection.support.public_url import get_observation, record_probe_hour
 from tests.timeline.consuming import consuming_events
 
@@ -32,8 +34,8 @@ def test_healthy_release_is_verified_when_the_window_ends(team, minutes):
 
 
 def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
-    notified = []
-    monkeypatch.setattr(hooks._failure_handlers, "implementations", [notified.append])
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
+    engineer = add_person(team.environment)
     team.configure(verification_minutes=30)
     team.site.status = 500
     release = team.deploy("v1")
@@ -43,7 +45,8 @@ def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
     assert verdict.state == "failed"
     assert "/ returned 500" in verdict.reason
     assert team.list_events(release) == ["release.verification_failed"]
-    assert notified == [release]
+    consume_events()
+    assert Notification.objects.filter(person=engineer).count() == 1
 
 
 def test_server_that_refuses_connections_fails(team):

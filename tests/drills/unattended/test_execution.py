@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.communications.runs import run_notifications, stopped_runs
+from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes import lifecycle as freezes
@@ -43,7 +43,7 @@ def assert_restored(scenario):
 def assert_no_one_was_paged(scenario):
     consume_events()
     stopped_runs.notify_operators()
-    run_notifications.announce_runs()
+    assert not Notification.objects.filter(reason__regex="^(started|ended|incident-outcome):").exists()
     assert not Notification.objects.filter(connection=scenario.get_connection("paging")).exists()
     assert scenario.list_changes("pagerduty") == []
     assert not Update.objects.exists()

@@ -181,4 +181,4 @@ def test_tasks_find_no_work_while_they_are_not_due_during_a_rollback(scenario: A
     loop.advance(rollback.pk)
     run_all_tasks()
 
-    assert {"deliver notifications", "poll hosting providers", "announce run progress"} <= productive_names
+    assert {"deliver notifications", "poll hosting providers"} <= productive_names

@@ -16,7 +16,7 @@ from apps.approvals.requests import expiry, reminders
 from apps.chat import buttons, group_progress, live_messages, votes
 from apps.chat.models import LiveMessageKind
 from apps.communications.approvals.approval_messages import ApprovalMessage
-from apps.communications.runs import group_notifications, run_notifications, stopped_runs
+from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.metrics import aggregation
@@ -135,9 +135,10 @@ def test_successful_group_is_announced_and_reported_once(fleet: Fleet, chat: Con
     group = fleet.approve(fleet.propose())
     assert get_gauges()["portal_rollbacks", "queued"] == 1
     group = fleet.run(group)
-    assert (run_notifications.announce_runs(), group_notifications.announce_groups()) == (0, 2)
-    group_notifications.HANDLED_PHASES.clear()
-    assert group_notifications.announce_groups() == 0
+    consume_events()
+    assert count_by_recipient("started:") == {}, "it had ended by then"
+    assert count_by_recipient("ended:") == {"channel": 1, "Rae": 1, "Ava": 1, "Cleo": 1}
+    assert get_notifications("ended:").get(person=fleet.rae).text.count("To deploy again") == 3
     assert build_card(chat).text.count("succeeded, serving v1.1.0") == 2
 
     names = [milestone.name for milestone in list_milestones(fleet.incident)]
@@ -177,8 +178,8 @@ def test_failed_stage_alerts_operators_once_with_every_version(fleet: Fleet, cha
 
     group = fleet.run(groups.continue_after_failure(group, by=fleet.rae, stage=1, reason="Independent"))
     assert stopped_runs.notify_operators(now + timedelta(hours=1)) == 0
-    group_notifications.announce_groups()
-    assert count_by_recipient("ended:") == {"channel": 1, "Rae": 1}
+    consume_events()
+    assert count_by_recipient("ended:") == {"channel": 1, "Rae": 1, "Ava": 1, "Cleo": 1}
     names = [milestone.name for milestone in list_milestones(fleet.incident)]
     assert names[2:] == ["started", "delayed", "next_stage", "failed"]
     success_rate = aggregation.aggregate_metrics(get_selection(fleet))[""][""][SUCCESS_RATE.name]

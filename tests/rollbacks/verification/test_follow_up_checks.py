@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from apps.checklists.models import Checklist
-from apps.communications.runs import follow_up_alerts
 from apps.core.clock import database_now
 from apps.incidents import lifecycle
 from apps.notifications.models import Notification
@@ -16,6 +15,7 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.rollbacks.verification.follow_up_checks import CheckSample, CheckStatus, evaluate_stage
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.rollbacks.conftest import deploy_externally
@@ -129,10 +129,12 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     backdate_stages(rollback, 2)
     assert follow_up_checks.run_due_checks() == 1
     assert "It answers" in Event.objects.get(kind="rollback.proof_failed").details["message"]
-    assert [follow_up_alerts.queue_warnings(), follow_up_alerts.queue_warnings()] == [1, 0]
+    consume_events()
+    email = Notification.objects.get(reason__startswith="not-well:", person=scenario.rae)
+    assert email.subject == "portal production: follow-up checks failed after RB-1"
     assert (
         "portal failed its follow-up checks after RB-1."
-        in Notification.objects.get(reason__startswith="not-well:").text
+        in Notification.objects.get(reason__startswith="not-well:", person=None).text
     )
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()

@@ -1,0 +1,116 @@
+"""Tells everyone who was notified of a problem how it ended. These messages wake no one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from django.conf import settings
+from django.db.models import Q, QuerySet
+
+from apps.accounts.models import Person
+from apps.accounts.scopes import Scope, get_scope
+from apps.accounts.visibility import Visibility, get_internal_visibility
+from apps.communications.releases.failed_verifications import build_notice_filter
+from apps.deployments.models import Deployment
+from apps.detection.events import ALARM_REVIEWED
+from apps.detection.models import IncidentDetection
+from apps.incidents.events import REOPENED, RESOLVED
+from apps.incidents.models import Incident
+from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.outbox import enqueue, fit_subject
+from apps.notifications.personal_messages import RecipientChannels, notify_people
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import get_events_about
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
+
+OUTCOME_PREFIX = "ended:"  # `reason` prefix of a rollback's outcome
+
+
+def send_outcome(
+    runs: Sequence[Rollback], render: Callable[[Visibility], str], *, subject: str, reason: str, link_url: str
+) -> None:
+    """Notify the runs' requester, the commander, and everyone who was told of the incident or the failed release."""
+    incident = runs[0].incident.merged_into or runs[0].incident
+    notifications = _get_problem_notifications(incident, [run.previous for run in runs])
+    involved = Q(pk__in=notifications.values("person")) | Q(pk__in=[runs[0].requester_id, incident.commander_id])
+    scopes = [get_scope(run) for run in runs]
+    _send(Person.objects.filter(involved), incident, scopes, render, subject=subject, reason=reason, link_url=link_url)
+
+
+@event_handler("announce incident outcomes", RESOLVED, ALARM_REVIEWED)
+def announce_incident_outcome(event: Event) -> None:
+    """Send one message when an incident is resolved or dismissed, except to those who got a rollback's outcome."""
+    incident = event.incident
+    assert incident is not None
+    is_dismissed = IncidentDetection.objects.filter(incident=incident, confirmed=False).exists()
+    is_current = incident.resolved_at if event.kind == RESOLVED.name else is_dismissed and not incident.resolved_at
+    if not is_current or incident.merged_into_id:
+        return
+    notifications = _get_problem_notifications(incident, [])
+    outcomes = notifications.filter(reason__startswith=OUTCOME_PREFIX)
+    reopenings = get_events_about(incident).filter(kind=REOPENED.name).values_list("recorded_at", flat=True)
+    if reopenings:
+        outcomes = outcomes.filter(created_at__gt=max(reopenings))
+    people = Person.objects.filter(pk__in=notifications.values("person")).exclude(pk__in=outcomes.values("person"))
+
+    label = "Resolved" if incident.resolved_at else "False alarm"
+    text = f"{incident.reference}: {incident.title}\n{event.text.rstrip('.')}."
+    _send(
+        [person for person in people if person.pk != event.actor_id],
+        incident,
+        [get_scope(incident)],
+        lambda visibility: text,
+        subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
+        reason=f"incident-outcome:{incident.pk}:{len(reopenings)}",
+        link_url=incident.get_absolute_url(),
+    )
+
+
+def _get_problem_notifications(incident: Incident, deployments: Sequence[Deployment | None]) -> QuerySet[Notification]:
+    """Return the personal notifications about an incident, its duplicates, and its releases' failed verifications."""
+    incidents = [incident, *incident.duplicates.all()]
+    is_about_problem = Q(incident__in=incidents)
+    for deployment in filter(None, {*deployments, *(member.suspect for member in incidents)}):
+        is_about_problem |= build_notice_filter(deployment)
+    personal = Notification.objects.filter(organisation=incident.organisation_id, person__isnull=False)
+    return personal.filter(is_about_problem).exclude(state="given_up")
+
+
+def _send(
+    people: Iterable[Person],
+    incident: Incident,
+    scopes: Sequence[Scope],
+    render: Callable[[Visibility], str],
+    *,
+    subject: str,
+    reason: str,
+    link_url: str,
+) -> None:
+    """Queue an email, a push notification and a direct message for each active person who may see one of `scopes`."""
+    visibilities = {person: get_internal_visibility(person) for person in people if person.active}
+    readers = {person: visible for person, visible in visibilities.items() if any(map(visible.includes, scopes))}
+    texts_by_visibility = {visibility: render(visibility) for visibility in set(readers.values())}
+    texts = {person.pk: texts_by_visibility[visibility] for person, visibility in readers.items()}
+    channels = RecipientChannels(readers, incident, incident.organisation_id)
+    notify_people(
+        channels,
+        lambda person: texts[person.pk],
+        subject=subject,
+        link_url=link_url,
+        reason=reason,
+        scopes=scopes,
+        incident=incident,
+    )
+    for chat, accounts in channels.chats:
+        for person_id, account in accounts.items():
+            enqueue(
+                chat,
+                f"{texts[person_id]}\n{settings.BASE_URL}{link_url}",
+                reason=f"{reason}:{person_id}",
+                scopes=scopes,
+                channel=account,
+                person_id=person_id,
+                delivery_channel=PersonalChannel.CHAT,
+                incident=incident,
+            )

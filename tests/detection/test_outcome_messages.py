@@ -1,0 +1,106 @@
+"""The whole inbox of a team that has only email, with the post-commit signal lost."""
+
+import pytest
+from django.core import mail
+from django.db import transaction
+
+from apps.accounts.models import Person
+from apps.accounts.on_call import rotations
+from apps.deployments import events as release_events
+from apps.deployments.event_names import get_deployment_names
+from apps.deployments.models import Deployment
+from apps.detection import verdicts, watch_polling
+from apps.detection.detections import record_detection
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.notifications.models import Notification
+from apps.notifications.outbox import fit_subject
+from apps.paging import alert_paging
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.verification import effectiveness
+from apps.timeline.audit_log import SYSTEM, record_event
+from tests.communications.fixtures import lost_signal
+from tests.communications.support.worker import deliver_messages
+from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
+from tests.detection.support.failed_verification import add_person, fail
+
+__all__ = ["lost_signal"]
+pytestmark = pytest.mark.usefixtures("lost_signal")
+
+
+@pytest.fixture
+def team(calm_scenario):
+    calm_scenario.environment.connections.filter(role__in=["chat", "paging", "mail"]).delete()
+    calm_scenario.olly = add_person(calm_scenario.environment, name="Olly")
+    rotations.set_rotation(calm_scenario.organisation, by=SYSTEM, duty="primary", people=[calm_scenario.olly])
+    return calm_scenario
+
+
+def read_inbox():
+    """Return the new emails' texts by recipient and subject."""
+    mail.outbox.clear()
+    deliver_messages()
+    alert_paging.page_on_call()
+    deliver_messages()
+    emails = {(Person.objects.get(email=email.to[0]).name, email.subject): email.body for email in mail.outbox}
+    assert len(emails) == len(mail.outbox)
+    assert all(len(subject) < 80 for _, subject in emails)
+    return emails
+
+
+def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(team, watch, monkeypatch):
+    author = add_person(team.environment, name="Dev")
+    Deployment.objects.filter(pk=team.bad.pk).update(author=author.email)
+    pre_approve(team, watch)
+    poll_watch_now(watch)
+    with transaction.atomic():
+        record_event(release_events.VERIFIED, team.good, by=SYSTEM, reason="", **get_deployment_names(team.good))
+    assert read_inbox() == {}
+
+    fail(team.bad)
+    subject = "portal production: v2.31.0 failed verification"
+    assert set(read_inbox()) == {("Dev", subject), ("Olly", subject)}
+
+    assert watch_polling.poll_due_watches() == 1
+    assert [name for name, _ in read_inbox()] == ["Olly"]
+
+    run = team.run(Rollback.objects.get())
+    inbox = read_inbox()
+    subject = "portal production was rolled back automatically to v2.30.4"
+    assert set(inbox) == {("Dev", subject), ("Olly", subject), ("Rae", subject)}
+    for sentence in ("v2.30.4 replaced v2.31.0.", "not yet known", "refuses everything except v2.30.4.", "To deploy"):
+        assert sentence in inbox["Dev", subject]
+    assert not Notification.objects.filter(reason__startswith="ended:", urgent=True).exists()
+
+    Person.objects.filter(pk=author.pk).update(active=False)
+    result = effectiveness.Result(effectiveness.events.DID_NOT_HELP, "The same synthetic checks kept failing.")
+    monkeypatch.setattr(effectiveness, "_evaluate", lambda *args: result)
+    assert effectiveness.assess_due() == 1
+    inbox = read_inbox()
+    subject = "portal production: rollback RB-1 did not help"
+    assert set(inbox) == {("Olly", subject), ("Rae", subject)}
+    assert "except v2.30.4 and v2.31.0." in inbox["Rae", subject]
+
+    incidents.resolve(Incident.objects.get(pk=run.incident_id), by=SYSTEM)
+    assert read_inbox() == {}
+
+
+@pytest.mark.parametrize(("actor", "label"), [("rae", "Resolved"), ("rae", "False alarm"), ("olly", None)])
+def test_paged_person_hears_once_that_an_incident_ended_without_a_rollback(team, actor, label):
+    record_detection(team.environment, title="Down", description="Alerts: no responses", severity="P1")
+    assert [name for name, _ in read_inbox()] == ["Olly"]
+    incident = Incident.objects.active().get()
+    expected = {("Olly", f"{label}: {incident.reference} in portal production: Down")} if label else set()
+    if label == "False alarm":
+        verdicts.set_verdict(incident, by=team.rae, is_real=False)
+        assert set(read_inbox()) == expected
+        expected = set()
+    incidents.resolve(incident, by=getattr(team, actor))
+    assert set(read_inbox()) == expected
+
+
+def test_subject_keeps_the_problem_and_the_start_of_each_long_name():
+    subject = fit_subject("{}: {} failed verification", "checkout-" * 20, "v1." * 40)
+    assert len(subject) < 80
+    assert subject.startswith("checkout-checkout-")
+    assert subject.endswith("v1.… failed verification")
