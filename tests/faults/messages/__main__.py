@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import os
 from pathlib import Path
 
-from tests.faults.messages.campaign import run_campaign
+import django
+
 from tests.faults.messages.scenarios import ALL_SCENARIOS, Action
 
 
@@ -14,6 +16,13 @@ def main() -> int:
     parser.add_argument("--actions", nargs="+", choices=[action.value for action in Action], help="default: all")
     parser.add_argument("--output-dir", type=Path, help="directory for the journal and logs")
     args = parser.parse_args()
+    # The rig imports models. This process never connects with these settings, and the rig replaces them in its own.
+    os.environ.update(
+        SECRET_KEY="unused", DATABASE_URL="postgres:///unused", DJANGO_SETTINGS_MODULE="rollback_portal.settings"
+    )
+    django.setup()
+    from tests.faults.messages.campaign import run_campaign
+
     scenarios = [scenario for scenario in ALL_SCENARIOS if not args.actions or scenario.action.value in args.actions]
     result = run_campaign(scenarios, keep=args.output_dir)
     for scenario, process in result.killed.items():
