@@ -130,11 +130,9 @@ def resolve(page: Page, reason: StopReason) -> None:
     page.escalates_at = None
     page.stop_reason = reason
     page.save(update_fields=["resolved_at", "escalates_at", "stop_reason"])
-    _record_stop(page, str(reason.label))
-
-
-def _record_stop(page: Page, because: str) -> None:
-    record_event(events.PAGE_STOPPED, page, by=SYSTEM, incident=page.incident, title=page.title, because=because)
+    record_event(
+        events.PAGE_RESOLVED, page, by=SYSTEM, incident=page.incident, title=page.title, because=str(reason.label)
+    )
 
 
 def find_stop_reason(page: Page, *, since: datetime) -> StopReason | None:
@@ -181,7 +179,8 @@ def _acknowledge_for_commander(page: Page) -> bool:
     if not handovers.filter(occurred_at__gte=page.triggered_at).exists():
         return False
     _mark_acknowledged(page, commander)
-    _record_stop(page, f"{commander.name}, who was paged, is now the commander")
+    details = {"name": commander.name, "title": page.title}
+    record_event(events.PAGE_ANSWERED_BY_COMMAND, page, details, by=SYSTEM, incident=page.incident)
     return True
 
 

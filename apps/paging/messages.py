@@ -19,7 +19,7 @@ def format_body(page: Page) -> str:
     """Return the page's text without a link."""
     incident = page.incident
     location = f"{incident.reference} in {page.environment}"
-    if incident.title != page.title:
+    if incident.title not in (page.title, page.headline):
         location += f": {incident.title}"
     lines = [f"{page.severity} {page.environment.service.name}: {page.title}", describe_alert(page), location]
     return "\n".join(line for line in lines if line)

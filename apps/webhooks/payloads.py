@@ -107,7 +107,9 @@ class PageEventData(EventData):
     @classmethod
     def from_event(cls, event: Event) -> Self:
         page = Page.objects.get(pk=event.subject_id)
-        return cls(id=page.pk, title=page.title, incident_id=page.incident_id, acknowledged_by_id=event.actor_id)
+        return cls(
+            id=page.pk, title=page.title, incident_id=page.incident_id, acknowledged_by_id=page.acknowledged_by_id
+        )
 
 
 class ApprovalEventData(EventData):
@@ -243,7 +245,11 @@ EVENT_TYPES = (
     EventType("incident.renamed", IncidentEventData, [incidents.TITLE_CORRECTED]),
     EventType("incident.moved", IncidentEventData, [incidents.MOVED]),
     EventType("incident.note_added", NoteEventData, [incidents.NOTE_ADDED, incidents.NOTE_BACKDATED]),
-    EventType("page.acknowledged", PageEventData, [paging.PAGE_ACKNOWLEDGED, paging.PAGE_HANDLED_EXTERNALLY]),
+    EventType(
+        "page.acknowledged",
+        PageEventData,
+        [paging.PAGE_ACKNOWLEDGED, paging.PAGE_ANSWERED_BY_COMMAND, paging.PAGE_HANDLED_EXTERNALLY],
+    ),
     EventType("approval.requested", ApprovalEventData, [approvals.APPROVAL_REQUESTED]),
     EventType("approval.granted", ApprovalEventData, [approvals.GRANTED, approvals.PRE_APPROVED]),
     EventType("approval.rejected", ApprovalEventData, [approvals.REJECTED]),

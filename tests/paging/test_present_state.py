@@ -62,7 +62,7 @@ def test_page_stops_and_resumes_at_pager(team, pagerduty, provider_simulators, r
     incident = team.page().incident
     decide(team, incident, reason, is_needed=False)
     page = Page.objects.get(stop_reason=reason, escalates_at=None)
-    assert page.get_stop_reason_display() in Event.objects.get(kind="page.stopped").details["because"]
+    assert page.get_stop_reason_display() in Event.objects.get(kind="page.resolved").details["because"]
     assert list_pagerduty_states(provider_simulators) == ["resolved"]
     decide(team, incident, reason, is_needed=True)
     assert list_pagerduty_states(provider_simulators) == ["resolved", "triggered"]

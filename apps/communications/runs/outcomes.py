@@ -49,9 +49,9 @@ def announce_incident_outcome(event: Event) -> None:
         return
     notifications = _get_problem_notifications(incident, [])
     outcomes = notifications.filter(reason__startswith=OUTCOME_PREFIX)
-    reopenings = get_events_about(incident).filter(kind=REOPENED.name).values_list("recorded_at", flat=True)
+    reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
     if reopenings:
-        outcomes = outcomes.filter(created_at__gt=max(reopenings))
+        outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
     people = Person.objects.filter(pk__in=notifications.values("person")).exclude(pk__in=outcomes.values("person"))
 
     label = "Resolved" if incident.resolved_at else "False alarm"

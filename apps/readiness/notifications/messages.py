@@ -28,7 +28,9 @@ SUBJECTS = {
     ReadinessState.UNKNOWN: "{} readiness unknown ({})",
     ReadinessState.READY: "{} rollback problem resolved ({})",
 }
-PROBLEM_LABELS: dict[str, str] = {name: name.label.lower() for name in CheckName} | {CheckName.DRILL: "no recent drill"}
+PROBLEM_LABELS = {
+    name.value: "no recent drill" if name == CheckName.DRILL else name.label.lower() for name in CheckName
+}
 
 
 @dataclass(frozen=True)

@@ -39,11 +39,12 @@ def _claim_ids(due_field: str, interval: timedelta) -> list[UUID]:
     """
     due = get_due(due_field).only("pk").annotate(provider=F("connections__connection__provider"))
     claimed = claim_many(due.order_by(F(due_field).asc(nulls_first=True)), due_field, interval, limit=BATCH_SIZE)
-    for provider in {lease.row.provider for lease in claimed}:
+    providers = {lease.row.pk: vars(lease.row)["provider"] for lease in claimed}
+    for provider in set(providers.values()):
         if (min_interval := get_min_interval(provider)) > interval:  # respect the provider's rate limit
-            limited_ids = [lease.row.pk for lease in claimed if lease.row.provider == provider]
+            limited_ids = [pk for pk in providers if providers[pk] == provider]
             Environment.objects.filter(pk__in=limited_ids).update(**{due_field: Now() + min_interval})
-    return [lease.row.pk for lease in claimed]
+    return list(providers)
 
 
 def get_min_interval(provider_slug: str) -> timedelta:

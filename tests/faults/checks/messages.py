@@ -12,7 +12,7 @@ from tests.faults.evidence import Email, Evidence, Mailbox, Violation
 from tests.faults.rows import Event, Notice
 
 APPROVAL_KINDS = ("question.asked", "question.asked_again", "question.rung_reached")
-PAGE_END_KINDS = ("page.acknowledged", "page.externally_acknowledged", "page.stopped", "page.resolved")
+PAGE_END_KINDS = ("page.acknowledged", "page.externally_acknowledged", "page.answered_by_command", "page.resolved")
 RUN_END_KINDS = ("rollback.succeeded", "rollback.failed")
 
 
