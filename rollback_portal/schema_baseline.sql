@@ -3083,6 +3083,10 @@ CREATE TABLE public.communications_page (
     environment_id uuid NOT NULL,
     incident_id uuid NOT NULL,
     organisation_id uuid NOT NULL,
+    headline text DEFAULT ''::text NOT NULL,
+    repeat_count smallint DEFAULT 0 NOT NULL,
+    stop_reason character varying(16) DEFAULT ''::character varying NOT NULL,
+    CONSTRAINT communications_page_repeat_count_check CHECK ((repeat_count >= 0)),
     CONSTRAINT only_triggered_pages_escalate CHECK (((escalates_at IS NULL) OR ((acknowledged_at IS NULL) AND (resolved_at IS NULL)))),
     CONSTRAINT page_level_is_valid CHECK (((level)::text = ANY ((ARRAY['pager'::character varying, 'primary'::character varying, 'secondary'::character varying, 'manager'::character varying, 'administrators'::character varying])::text[])))
 );
@@ -3602,6 +3606,21 @@ CREATE TABLE public.detection_alertrule (
     created_by_id uuid,
     created_at timestamp with time zone NOT NULL,
     retired_at timestamp with time zone
+);
+
+CREATE TABLE public.detection_pagerequest (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    incident_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    alert_id uuid,
+    deduplication_key character varying(120) NOT NULL,
+    severity character varying(2) NOT NULL,
+    title text NOT NULL,
+    headline text NOT NULL,
+    is_batch boolean NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    due_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
 );
 
 CREATE TABLE public.detection_proposal (
@@ -4221,7 +4240,10 @@ CREATE TABLE public.readiness_notifiedcause (
     state character varying(12) NOT NULL,
     message text NOT NULL,
     environment_ids uuid[] NOT NULL,
-    notified_at timestamp with time zone NOT NULL
+    notified_at timestamp with time zone NOT NULL,
+    summary_due_at timestamp with time zone,
+    resolves_in_summary boolean DEFAULT false NOT NULL,
+    check_name character varying(20) DEFAULT ''::character varying NOT NULL
 );
 
 CREATE TABLE public.readiness_problem (
@@ -4237,7 +4259,8 @@ CREATE TABLE public.readiness_problem (
     state character varying(12) NOT NULL,
     state_since timestamp with time zone NOT NULL,
     confirmed_state character varying(12) NOT NULL,
-    needs_notification boolean NOT NULL
+    needs_notification boolean NOT NULL,
+    summary_due_at timestamp with time zone
 );
 
 CREATE TABLE public.rollbacks_attempt (
@@ -5183,6 +5206,12 @@ ALTER TABLE ONLY public.detection_alertrule
 ALTER TABLE ONLY public.detection_alertrule
     ADD CONSTRAINT detection_alertrule_wall UNIQUE (organisation_id, id);
 
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagerequest_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagerequest_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.detection_proposal
     ADD CONSTRAINT detection_proposal_pkey PRIMARY KEY (id);
 
@@ -5458,6 +5487,9 @@ ALTER TABLE ONLY public.communications_notice
 
 ALTER TABLE ONLY public.communications_page
     ADD CONSTRAINT one_page_per_event UNIQUE (organisation_id, deduplication_key);
+
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT one_page_request_per_event UNIQUE (organisation_id, deduplication_key);
 
 ALTER TABLE ONLY public.accounts_person
     ADD CONSTRAINT one_person_per_account UNIQUE (organisation_id, user_id);
@@ -6226,6 +6258,12 @@ CREATE INDEX detection_alertrule_connection_id_c14b3261 ON public.detection_aler
 CREATE INDEX detection_alertrule_created_by_id_fd307d88 ON public.detection_alertrule USING btree (created_by_id);
 
 CREATE INDEX detection_alertrule_environment_id_9ffad951 ON public.detection_alertrule USING btree (environment_id);
+
+CREATE INDEX detection_pagerequest_alert_id_08c4913f ON public.detection_pagerequest USING btree (alert_id);
+
+CREATE INDEX detection_pagerequest_environment_id_0c90096b ON public.detection_pagerequest USING btree (environment_id);
+
+CREATE INDEX detection_pagerequest_incident_id_8eb27ecc ON public.detection_pagerequest USING btree (incident_id);
 
 CREATE INDEX detection_proposal_agreement_id_c3d9e8ab ON public.detection_proposal USING btree (agreement_id);
 
@@ -7607,6 +7645,18 @@ ALTER TABLE ONLY public.detection_alertrule
 ALTER TABLE ONLY public.detection_alertrule
     ADD CONSTRAINT detection_alertrule_organisation_id_6c1c5742_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagereques_organisation_id_d59e6559_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagerequest_alert_wall FOREIGN KEY (organisation_id, alert_id) REFERENCES public.detection_alert(organisation_id, id);
+
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagerequest_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.detection_pagerequest
+    ADD CONSTRAINT detection_pagerequest_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
+
 ALTER TABLE ONLY public.detection_proposal
     ADD CONSTRAINT detection_proposal_agreement_wall FOREIGN KEY (organisation_id, agreement_id) REFERENCES public.detection_standingagreement(organisation_id, id);
 
@@ -8270,6 +8320,8 @@ ALTER TABLE public.detection_alert ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.detection_alertrule ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.detection_pagerequest ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.detection_proposal ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.detection_releaseobservation ENABLE ROW LEVEL SECURITY;
@@ -8475,6 +8527,8 @@ CREATE POLICY organisation_wall ON public.detection_alarm USING ((NULLIF(COALESC
 CREATE POLICY organisation_wall ON public.detection_alert USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.detection_alertrule USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.detection_pagerequest USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.detection_proposal USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8837,6 +8891,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0015_alert_observed_at', now()),
     ('detection', '0016_pre_approval_monitoring_revision', now()),
     ('detection', '0017_alert_series', now()),
+    ('detection', '0018_page_requests', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -8880,6 +8935,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('mfa', '0003_authenticator_type_uniq', now()),
     ('notifications', '0001_move_models', now()),
     ('paging', '0001_move_models', now()),
+    ('paging', '0002_repeats', now()),
     ('playbooks', '0001_initial', now()),
     ('playbooks', '0001_tables', now()),
     ('playbooks', '0002_promises', now()),
@@ -8920,6 +8976,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('readiness', '0002_problems_and_overrides', now()),
     ('readiness', '0003_urgent_checks', now()),
     ('readiness', '0004_check_records', now()),
+    ('readiness', '0005_daily_summary', now()),
     ('rollbacks', '0001_initial', now()),
     ('rollbacks', '0001_tables', now()),
     ('rollbacks', '0002_promises', now()),

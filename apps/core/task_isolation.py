@@ -33,6 +33,7 @@ MAX_BACKOFF_SECONDS = 30
 RETAINED_LEASES = 3  # another worker may claim the next attempts
 NO_LEASE = timedelta()
 WHOLE_TASK = ""
+MAX_CALLS_PER_TURN = 8  # started or saved before new work is looked for, which may be more urgent
 POLL_SECONDS = 0.5  # how often new work is looked for while calls are in flight
 
 Item = TypeVar("Item")
@@ -251,12 +252,14 @@ def process_concurrently(
         return save(in_flight[future], future.result())
 
     while True:
-        in_flight.update(start_calls(in_flight.values()))
+        started = start_calls(in_flight.values())
+        in_flight.update(started)
         if not in_flight:
             return saved
         if not db.connection.in_atomic_block:
             db.connection.close()  # returns it to the pool while this thread waits
-        finished = wait(in_flight, poll_seconds, FIRST_COMPLETED).done
+        timeout = 0 if started else poll_seconds  # `start_calls` may have left some for its next turn
+        finished = list(wait(in_flight, timeout, FIRST_COMPLETED).done)[:MAX_CALLS_PER_TURN]
         saved += process_each(finished, finish_call, key=lambda future: key(in_flight[future]), lease=lease)
         while finished:  # forget these calls, even if their results could not be saved
             del in_flight[finished.pop()]

@@ -21,7 +21,7 @@ from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.database_errors import is_connection_error
 from apps.core.leases import Backoff, Lease
-from apps.core.task_isolation import process_concurrently, process_each, start_thread
+from apps.core.task_isolation import MAX_CALLS_PER_TURN, process_concurrently, process_each, start_thread
 from apps.notifications import destinations, events
 from apps.notifications.destinations import Candidate
 from apps.notifications.formats import get_chat_provider
@@ -86,7 +86,13 @@ def deliver(due: QuerySet[Notification], policy: DeliveryPolicy) -> int:
                 started[start_thread(partial(_send, lease, policy), name="notification")] = Attempt(candidate, lease)
 
         candidates = destinations.list_candidates(due, [attempt.candidate for attempt in in_flight])
-        process_each(candidates, start_attempt, key=lambda candidate: candidate.id, lease=destinations.LEASE_DURATION)
+        process_each(
+            candidates,
+            start_attempt,
+            key=lambda candidate: candidate.id,
+            limit=MAX_CALLS_PER_TURN,
+            lease=destinations.LEASE_DURATION,
+        )
         return started
 
     save = partial(_save_outcome, policy)

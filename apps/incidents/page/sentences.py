@@ -32,6 +32,7 @@ SENTENCES = {
     "page.undelivered": Sentence("No one on call could be reached about “{title}”"),
     "page.exhausted": Sentence("The page “{title}” reached its limit of {limit} repeats"),
     "page.answered_by_command": Sentence("The page “{title}” stopped because {name} is now the commander"),
+    "page.resolved": Sentence("The page “{title}” was closed because {because}"),
     "alarm.raised": Sentence("Monitoring detected a problem", "{told}"),
     "watch.proposed": Sentence("A rollback was proposed automatically on behalf of {name}", "{told}"),
     "watch.waited": Sentence("The rollback did not start automatically and needs approval", "{because}"),

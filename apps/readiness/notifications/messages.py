@@ -28,9 +28,7 @@ SUBJECTS = {
     ReadinessState.UNKNOWN: "{} readiness unknown ({})",
     ReadinessState.READY: "{} rollback problem resolved ({})",
 }
-PROBLEM_LABELS = {
-    name.value: "no recent drill" if name == CheckName.DRILL else name.label.lower() for name in CheckName
-}
+PROBLEM_LABELS = {name.value: name.label.lower() for name in CheckName} | {CheckName.DRILL.value: "no recent drill"}
 
 
 @dataclass(frozen=True)
