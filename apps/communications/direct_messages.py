@@ -21,6 +21,7 @@ from apps.accounts.on_call import schedule
 from apps.accounts.scopes import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.states import ApprovalState
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.communications.approvals.reachability import get_pending_approvers
@@ -115,6 +116,9 @@ def notify_of_event(event: Event) -> int:
     default_link = incident.get_absolute_url() if incident else reverse("incidents:home")
     link = RecipientDetails.parse(event.details).url or default_link
     subject = _get_event_subject(event)
+    is_overdue = event.kind in OVERDUE_EVENT_KINDS
+    if is_overdue and isinstance(subject, ApprovalRequest) and subject.state != ApprovalState.OPEN:
+        return 0  # it was decided meanwhile
     summary, deduplication_key = _describe_event(event, subject)
     absolute_link = link if link.startswith("http") else settings.BASE_URL + link
     text = f"{summary}\n{absolute_link}"
@@ -124,7 +128,6 @@ def notify_of_event(event: Event) -> int:
     connection_owner = incident or subject  # determines which connections apply
     scopes = [get_scope(subject)]
     urgent = is_urgent(incident)
-    is_overdue = event.kind in OVERDUE_EVENT_KINDS
     queued_count = 0
     for chat in list_connections("chat", connection_owner, event.organisation_id):
         # Several events can share one channel message. With `direct_text`, their recipients still get direct messages.

@@ -169,7 +169,9 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> Inc
         detection.severity = severity
         detection.description = description[:MAX_DESCRIPTION_LENGTH]
         detection.raised_at = database_now()
-        detection.save(update_fields=["severity", "description", "raised_at"])
+        if detection.confirmed is False:  # the dismissal was about the earlier signal
+            detection.confirmed = detection.reviewed_by = detection.reviewed_at = None
+        detection.save()
     # `told` is the event's legacy key for the description.
     record_event(events.ALARM_RAISED, detection, by=SYSTEM, incident=incident, told=description)
     return detection

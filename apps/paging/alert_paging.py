@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from uuid import UUID
 
 from django.db import transaction
@@ -83,7 +84,10 @@ def _collect_batch(incident: Incident, request: PageRequest) -> bool:
     alerts = Alert.objects.filter(incident__in=[request.incident_id, incident.pk], page_due_at=request.due_at)
     was_firing_when_due = Q(ended_at=None) | Q(changed_at__gt=request.due_at)
     firing_alerts = alerts.filter(was_firing_when_due, rule__isnull=False)
-    worst = None if incident.resolved_at else firing_alerts.order_by("rule__severity", "pk").first()
+    # An alert that was dismissed meanwhile comes last, because a page about it would stop at once.
+    is_dismissed = Q(key__in=_list_dismissed_keys(incident, since=request.created_at))
+    ranked = firing_alerts.alias(is_dismissed=is_dismissed).order_by("is_dismissed", "rule__severity", "pk")
+    worst = None if incident.resolved_at else ranked.first()
     if worst and worst.rule:
         request.alert = worst
         request.environment = worst.rule.environment
@@ -95,6 +99,14 @@ def _collect_batch(incident: Incident, request: PageRequest) -> bool:
     paged_at = request.due_at if worst else F("paged_at")
     Alert.objects.filter(pk__in=unlocked.values("pk")).update(page_due_at=None, paged_at=paged_at)
     return worst is not None
+
+
+def _list_dismissed_keys(incident: Incident, *, since: datetime) -> list[str]:
+    detection = IncidentDetection.objects.filter(incident=incident, confirmed=False, reviewed_at__gte=since).first()
+    if detection is None:
+        return []
+    pages = incident.pages.filter(deduplication_key=detection.page_key, alert__isnull=False)
+    return list(pages.values_list("alert__key", flat=True))
 
 
 def _is_announced(incident: Incident, key: str) -> bool:

@@ -68,7 +68,7 @@ def escalate(page: Page) -> None:
 
 def follow_schedule(page: Page) -> bool:
     """Page whoever has taken over a duty that the page has reached. Return False if its current duty is now vacant."""
-    if page.level == PageLevel.PAGER:
+    if page.escalates_at is None:  # it is at an external pager, or has used up its repeats
         return True
     for level in recipients.ON_CALL_LEVELS:
         _send_to_people(page, level, _list_new_recipients(page, level))

@@ -8,7 +8,7 @@ from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
-from apps.incidents.events import COMMAND_ASSIGNED, COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, SeverityChangeDetails
+from apps.incidents.events import COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, SeverityChangeDetails
 from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.incidents.scope import get_environment_ids, get_environments
 from apps.incidents.terms import is_urgent
@@ -21,7 +21,7 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 
-@event_handler("review pages", SEVERITY_CHANGED, ALARM_REVIEWED, COMMAND_TAKEN, COMMAND_ASSIGNED)
+@event_handler("review pages", SEVERITY_CHANGED, ALARM_REVIEWED, COMMAND_TAKEN)
 def review_pages(event: Event) -> None:
     """Stop the pages that a responder's decision made unnecessary, or page again if the event reverses one."""
     incident = _lock_and_review(event)

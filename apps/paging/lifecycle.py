@@ -18,7 +18,7 @@ from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.detection.models import Alert, IncidentDetection
-from apps.incidents.events import COMMAND_ASSIGNED, COMMAND_TAKEN, SEVERITY_CHANGED
+from apps.incidents.events import COMMAND_TAKEN, SEVERITY_CHANGED
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.terms import is_urgent
@@ -171,12 +171,12 @@ def review(page: Page) -> None:
 
 
 def _acknowledge_for_commander(page: Page) -> bool:
-    """Acknowledge the page if one of its recipients has become the commander since it was triggered."""
+    """Acknowledge the page if one of its recipients has taken command since. Being assigned it shows no response."""
     commander = page.incident.commander
     if commander is None or not page.notifications.filter(person=commander).exists():
         return False
-    handovers = Event.objects.filter(incident=page.incident, kind__in=[COMMAND_TAKEN.name, COMMAND_ASSIGNED.name])
-    if not handovers.filter(occurred_at__gte=page.triggered_at).exists():
+    takeovers = Event.objects.filter(incident=page.incident, kind=COMMAND_TAKEN.name, actor=commander)
+    if not takeovers.filter(occurred_at__gte=page.triggered_at).exists():
         return False
     _mark_acknowledged(page, commander)
     details = {"name": commander.name, "title": page.title}
@@ -214,7 +214,8 @@ def advance_due_pages() -> int:
 
 
 def get_unanswered_pages() -> QuerySet[Page]:
-    return Page.objects.triggered().exclude(level=PageLevel.PAGER)
+    """Return the pages that are still escalating or repeating in the portal."""
+    return Page.objects.triggered().filter(escalates_at__isnull=False)
 
 
 @periodic_task("review unanswered pages", interval_seconds=15, due=[get_unanswered_pages])

@@ -9,15 +9,17 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.approvals.models import EscalationLevel
+from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval
 from apps.approvals.requests.reminders import remind
 from apps.communications.approvals.reachability import find_unreachable_approvers
+from apps.communications.direct_messages import notify_of_event
 from apps.core.exceptions import InvalidInputError
 from apps.notifications.models import Device, Notification
 from apps.notifications.people import devices, preferences
 from apps.timeline.consumers import consume_events
+from apps.timeline.models import Event
 from tests.communications.fake_services import Browser, mail_server, push_service
 from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
@@ -233,6 +235,11 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
     # Both escalation levels were reached: Mia is notified for each, but PagerDuty only once.
     assert Notification.objects.filter(connection=pager).count() == 1
     assert Notification.objects.filter(person=mia, urgent=True, reason__startswith="event:").count() == 2
+
+    # A handler that runs after the decision wakes no one.
+    Notification.objects.all().delete()
+    questions.void(ApprovalRequest.objects.get(), by=ian, reason="not needed")
+    assert notify_of_event(Event.objects.filter(kind="question.rung_reached").first()) == 0
 
 
 def test_page_names_who_to_call_when_no_channel_exists(

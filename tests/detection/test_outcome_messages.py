@@ -82,7 +82,10 @@ def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(te
     assert "except v2.30.4 and v2.31.0." in inbox["Rae", subject]
 
     incidents.resolve(Incident.objects.get(pk=run.incident_id), by=SYSTEM)
-    assert read_inbox() == {}
+    assert {(name, subject.partition(":")[0]) for name, subject in read_inbox()} == {
+        ("Olly", "Resolved"),
+        ("Rae", "Resolved"),
+    }
 
 
 @pytest.mark.parametrize(("actor", "label"), [("rae", "Resolved"), ("rae", "False alarm"), ("olly", None)])
@@ -97,6 +100,17 @@ def test_paged_person_hears_once_that_an_incident_ended_without_a_rollback(team,
         expected = set()
     incidents.resolve(incident, by=getattr(team, actor))
     assert set(read_inbox()) == expected
+
+
+def test_false_alarm_that_turns_out_real_is_followed_by_its_resolution(team):
+    record_detection(team.environment, title="Down", description="Alerts: no responses", severity="P1")
+    incident = Incident.objects.active().get()
+    for is_real in (False, True):
+        read_inbox()
+        verdicts.set_verdict(incident, by=team.rae, is_real=is_real)
+    read_inbox()
+    incidents.resolve(incident, by=team.rae)
+    assert list(read_inbox()) == [("Olly", f"Resolved: {incident.reference} in portal production: Down")]
 
 
 def test_subject_keeps_the_problem_and_the_start_of_each_long_name():

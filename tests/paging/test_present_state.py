@@ -4,16 +4,17 @@ from datetime import timedelta
 from importlib import import_module
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
 from apps.accounts.on_call.rotations import create_override
+from apps.detection.detections import upsert_detection
 from apps.detection.models import Alert, PageRequest
 from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
-from apps.paging import alert_paging
+from apps.paging import alert_paging, lifecycle
 from apps.paging.models import Page
 from apps.timeline.models import Event
 from tests.communications.support.paging import (
@@ -93,8 +94,33 @@ def test_command_stops_only_earlier_pages_of_its_recipient(team, pagerduty):
     assert Page.objects.triggered().count() == 2
     incidents.assign_command(page.incident, by=team.manager, commander=team.primary)
     run_workers()
+    assert Page.objects.triggered().count() == 2, "the primary may be asleep"
+    incidents.take_command(page.incident, by=team.manager)
+    incidents.take_command(page.incident, by=team.primary)
+    run_workers()
     assert list(Page.objects.triggered()) == [other_page]
     assert team.page("Orders are down").state == "triggered"
+
+
+def test_page_without_repeats_left_reaches_no_later_shift(team):
+    page = team.page()
+    Page.objects.update(level="administrators", escalates_at=None)
+    team.schedule(primary=team.manager)
+    lifecycle.review(page)
+    run_workers()
+    assert list_paged_addresses() == [team.primary.email]
+    assert not lifecycle.get_unanswered_pages().exists()
+
+
+def test_more_severe_signal_is_not_covered_by_an_earlier_dismissal(team):
+    incident = team.page().incident
+    decide(team, incident, "dismissed", is_needed=False)
+    with transaction.atomic():
+        assert upsert_detection(incident, "Everything is down", "P0").confirmed is None
+    run_workers()
+    assert Page.objects.triggered().get().severity == "P0"
+    decide(team, incident, "dismissed", is_needed=False)
+    assert not Page.objects.triggered().exists()
 
 
 def test_alerts_received_by_previous_version_page_once(team):

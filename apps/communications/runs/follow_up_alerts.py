@@ -5,11 +5,12 @@ from __future__ import annotations
 from django.conf import settings
 
 from apps.accounts.scopes import get_scope
+from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
 from apps.communications.runs.run_messages import describe_deploy_block
 from apps.notifications.outbox import fit_subject
-from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
+from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_run_connections
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StageState
@@ -34,6 +35,10 @@ def warn_of_ineffective_rollback(event: Event) -> None:
     subject = fit_subject("{}: rollback {} did not help", run.environment, run.reference)
     reason = f"did-not-help:{run.group_or_self.pk}"
     send_outcome([run], lambda visibility: text, subject=subject, reason=reason, link_url=run.get_absolute_url())
+    for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
+        if is_internal_chat(chat) and not run.is_unattended_drill:
+            message = f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}"
+            enqueue_in_thread(chat, message, reason=reason, scopes=[get_scope(run)], incident=run.incident)
 
 
 @event_handler("warn of failed follow-up checks", events.STAGE_FAILED, events.STAGE_UNKNOWN)

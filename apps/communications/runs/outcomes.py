@@ -14,17 +14,27 @@ from apps.communications.releases.failed_verifications import build_notice_filte
 from apps.deployments.models import Deployment
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import REOPENED, RESOLVED
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
+from apps.paging.lifecycle import find_stop_reason
+from apps.rollbacks import events as run_events
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 OUTCOME_PREFIX = "ended:"  # `reason` prefix of a rollback's outcome
+RESULT_KINDS = (
+    run_events.SUCCEEDED,
+    run_events.FAILED,
+    run_events.CANCELLED,
+    run_events.DID_NOT_HELP,
+    run_events.STAGE_FAILED,
+)
 
 
 def send_outcome(
@@ -40,15 +50,19 @@ def send_outcome(
 
 @event_handler("announce incident outcomes", RESOLVED, ALARM_REVIEWED)
 def announce_incident_outcome(event: Event) -> None:
-    """Send one message when an incident is resolved or dismissed, except to those who got a rollback's outcome."""
+    """Send one message when an incident is resolved or dismissed, except to those told that a rollback fixed it."""
     incident = event.incident
     assert incident is not None
     is_dismissed = IncidentDetection.objects.filter(incident=incident, confirmed=False).exists()
     is_current = incident.resolved_at if event.kind == RESOLVED.name else is_dismissed and not incident.resolved_at
     if not is_current or incident.merged_into_id:
         return
+    open_pages = [] if incident.resolved_at else incident.pages.filter(resolved_at=None)
+    if any(find_stop_reason(page, since=page.routed_at) is None for page in open_pages):  # not all of it was false
+        return
     notifications = _get_problem_notifications(incident, [])
-    outcomes = notifications.filter(reason__startswith=OUTCOME_PREFIX)
+    is_fixed = _has_rollback_worked(incident)
+    outcomes = notifications.filter(reason__startswith=OUTCOME_PREFIX) if is_fixed else notifications.none()
     reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
     if reopenings:
         outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
@@ -62,9 +76,16 @@ def announce_incident_outcome(event: Event) -> None:
         [get_scope(incident)],
         lambda visibility: text,
         subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
-        reason=f"incident-outcome:{incident.pk}:{len(reopenings)}",
+        # Resolving a false alarm sends nothing more, unless someone was paged again since.
+        reason=f"incident-outcome:{incident.pk}:{len(reopenings)}:{incident.pages.count()}:{is_dismissed}",
         link_url=incident.get_absolute_url(),
     )
+
+
+def _has_rollback_worked(incident: Incident) -> bool:
+    """Return whether the last word on the incident's rollbacks is a success, not a failure or a later warning."""
+    results = Event.objects.filter(build_incident_filter(incident.pk), kind__in=[kind.name for kind in RESULT_KINDS])
+    return results.order_by("seq").values_list("kind", flat=True).last() == run_events.SUCCEEDED.name
 
 
 def _get_problem_notifications(incident: Incident, deployments: Sequence[Deployment | None]) -> QuerySet[Notification]:

@@ -39,11 +39,11 @@ def announce_resolution(event: Event) -> None:
     incident = event.incident
     if incident is None or incident.state != RESOLVED_PHASE:
         return
-    if event.kind == UPDATE_POSTED.name:
-        was_submitted = PendingUpdate.objects.filter(incident=incident, phase=RESOLVED_PHASE).exists()
-        if event.visibility == Visibility.INTERNAL or was_submitted:
-            return
-    post_resolution(incident)
+    if event.kind == UPDATE_POSTED.name and event.visibility == Visibility.INTERNAL:
+        return
+    submissions = PendingUpdate.objects.filter(incident=incident, phase=RESOLVED_PHASE)
+    if not submissions.filter(created_at__gte=incident.marked_resolved_at or incident.resolved_at).exists():
+        post_resolution(incident)
 
 
 @transaction.atomic
