@@ -85,9 +85,9 @@ def _collect_batch(incident: Incident, request: PageRequest) -> bool:
     was_firing_when_due = Q(ended_at=None) | Q(changed_at__gt=request.due_at)
     firing_alerts = alerts.filter(was_firing_when_due, rule__isnull=False)
     # An alert that was dismissed meanwhile comes last, because a page about it would stop at once.
-    is_dismissed = Q(key__in=_list_dismissed_keys(incident, since=request.created_at))
-    ranked = firing_alerts.alias(is_dismissed=is_dismissed).order_by("is_dismissed", "rule__severity", "pk")
-    worst = None if incident.resolved_at else ranked.first()
+    ranked = firing_alerts.order_by("rule__severity", "pk")
+    undismissed = ranked.exclude(key__in=_list_dismissed_keys(incident, since=request.created_at))
+    worst = None if incident.resolved_at else undismissed.first() or ranked.first()
     if worst and worst.rule:
         request.alert = worst
         request.environment = worst.rule.environment

@@ -78,8 +78,8 @@ def list_unacknowledged(incident: Incident) -> list[PagingStatus]:
 def describe_outcome(page: Page) -> str:
     """Explain why the page needs no further acknowledgement, or return "" if it is still triggered."""
     if page.resolved_at:
-        because = f" because {page.get_stop_reason_display()}" if page.stop_reason else ""
-        return f"This page is closed{because}. There is nothing to acknowledge."
+        explanation = f" because {page.get_stop_reason_display()}" if page.stop_reason else ""
+        return f"This page is closed{explanation}. There is nothing to acknowledge."
     if page.acknowledged_by:
         return f"Acknowledged by {page.acknowledged_by.name}. The page will not escalate."
     return "Acknowledged at the external pager." if page.acknowledged_at else ""

@@ -11,7 +11,7 @@ import pytest
 
 from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.requests import expiry
-from apps.approvals.requests.lifecycle import request_approval
+from apps.approvals.requests.lifecycle import request_approval, void
 from apps.approvals.requests.reminders import remind
 from apps.communications.approvals.reachability import find_unreachable_approvers
 from apps.communications.direct_messages import notify_of_event
@@ -238,7 +238,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
 
     # A handler that runs after the decision wakes no one.
     Notification.objects.all().delete()
-    questions.void(ApprovalRequest.objects.get(), by=ian, reason="not needed")
+    void(ApprovalRequest.objects.get(), by=ian, reason="not needed")
     assert notify_of_event(Event.objects.filter(kind="question.rung_reached").first()) == 0
 
 

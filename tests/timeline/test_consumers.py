@@ -19,7 +19,7 @@ from rollback_portal.doctor import OK, WARNING, check_event_handlers
 from tests.accounts.factories import OrganisationFactory
 
 
-class Crash(BaseException):
+class CrashError(BaseException):
     """Stands for the end of the process, which no handler of errors sees."""
 
 
@@ -78,11 +78,11 @@ def test_signal_only_makes_an_eager_handler_run_sooner(transactional_db, organis
 def test_crash_in_a_handler_undoes_its_work_and_keeps_the_event(organisation, register):
     def crash(event):
         append_letter(event)
-        raise Crash
+        raise CrashError
 
     register(crash)
     record(organisation, "a")
-    with pytest.raises(Crash):
+    with pytest.raises(CrashError):
         consume_events()
     register(append_letter)
     consume_events()
