@@ -43,7 +43,6 @@ DEFAULT_PATHS = (
 # In-process tests that `bin/test` leaves to `--all`, to stay within its time budget.
 ALL_ONLY_PATHS = (
     # Directories that consist mostly of committing tests.
-    "tests/paging",
     "tests/databases",
     "tests/drills/unattended",
     "tests/rollbacks",

@@ -88,13 +88,13 @@ def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(te
     }
 
 
-@pytest.mark.parametrize(("actor", "label"), [("rae", "Resolved"), ("rae", "False alarm"), ("olly", None)])
+@pytest.mark.parametrize(("actor", "label"), [("rae", "Resolved"), ("rae", "False positive"), ("olly", None)])
 def test_paged_person_hears_once_that_an_incident_ended_without_a_rollback(team, actor, label):
     record_detection(team.environment, title="Down", description="Alerts: no responses", severity="P1")
     assert [name for name, _ in read_inbox()] == ["Olly"]
     incident = Incident.objects.active().get()
     expected = {("Olly", f"{label}: {incident.reference} in portal production: Down")} if label else set()
-    if label == "False alarm":
+    if label == "False positive":
         verdicts.set_verdict(incident, by=team.rae, is_real=False)
         assert set(read_inbox()) == expected
         expected = set()

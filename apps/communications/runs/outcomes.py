@@ -68,7 +68,7 @@ def announce_incident_outcome(event: Event) -> None:
         outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
     people = Person.objects.filter(pk__in=notifications.values("person")).exclude(pk__in=outcomes.values("person"))
 
-    label = "Resolved" if incident.resolved_at else "False alarm"
+    label = "Resolved" if incident.resolved_at else "False positive"
     text = f"{incident.reference}: {incident.title}\n{event.text.rstrip('.')}."
     _send(
         [person for person in people if person.pk != event.actor_id],
@@ -76,7 +76,7 @@ def announce_incident_outcome(event: Event) -> None:
         [get_scope(incident)],
         lambda visibility: text,
         subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
-        # Resolving a false alarm sends nothing more, unless someone was paged again since.
+        # Resolving a false positive sends nothing more, unless someone was paged again since.
         reason=f"incident-outcome:{incident.pk}:{len(reopenings)}:{incident.pages.count()}:{is_dismissed}",
         link_url=incident.get_absolute_url(),
     )
