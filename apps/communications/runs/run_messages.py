@@ -171,4 +171,7 @@ def describe_deploy_block(run: Rollback) -> list[str]:
 def _describe_health(run: Rollback) -> str:
     """Describe the latest measurement against its threshold, or state that there is none."""
     health = get_health(run.environment)
-    return f"Service health: {health.text}." if health.text else "No service health data is available."
+    if not health.text:
+        return "No service health data is available."
+    caveat = " This may include requests from before the rollback." if health.state == "broken" else ""
+    return f"Service health: {health.text}.{caveat}"

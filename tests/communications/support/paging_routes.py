@@ -1,4 +1,4 @@
-"""Helpers shared by `test_paging_routes.py` and related tests."""
+"""Helpers shared by the tests of notification rules for pagers."""
 
 from __future__ import annotations
 

@@ -11,6 +11,7 @@ from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.releases.tracking.live_sync import _serialize_dependency
+from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.hosting import DependencyStatus
 
 
@@ -65,6 +66,7 @@ def test_regression_during_an_outage_is_notified_once(team, store):
         store.set("", status=200)
         team.run(release, seconds=15)
     assert list_states().count("inconclusive") == 2
+    consume_events()
     assert len(set(Notification.objects.values_list("reason", flat=True))) == 1
     assert "while a dependency is failing" in Notification.objects.first().subject
 
