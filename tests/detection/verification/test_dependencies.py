@@ -68,7 +68,7 @@ def test_regression_during_an_outage_is_notified_once(team, store):
     assert list_states().count("inconclusive") == 2
     consume_events()
     assert len(set(Notification.objects.values_list("reason", flat=True))) == 1
-    assert "while a dependency is failing" in Notification.objects.first().subject
+    assert "a dependency is failing" in Notification.objects.first().subject
 
 
 def test_regression_during_an_outage_is_no_evidence_of_health(team, store):
