@@ -65,7 +65,7 @@ class DeliveryPolicy:
     get_recipient_label: Callable[[Notification], str]
 
 
-class Attempt(NamedTuple):
+class Delivery(NamedTuple):
     candidate: Candidate
     lease: Lease[Notification]
 
@@ -78,12 +78,12 @@ class AttemptResult(NamedTuple):
 def deliver(due: QuerySet[Notification], policy: DeliveryPolicy) -> int:
     """Send the notifications in `due`, concurrently, until none is left. Return the number delivered."""
 
-    def start_attempts(in_flight: Collection[Attempt]) -> dict[Future[AttemptResult], Attempt]:
+    def start_attempts(in_flight: Collection[Delivery]) -> dict[Future[AttemptResult], Delivery]:
         started = {}
 
         def start_attempt(candidate: Candidate) -> None:
             if lease := destinations.claim(candidate):
-                started[start_thread(partial(_send, lease, policy), name="notification")] = Attempt(candidate, lease)
+                started[start_thread(partial(_send, lease, policy), name="notification")] = Delivery(candidate, lease)
 
         candidates = destinations.list_candidates(due, [attempt.candidate for attempt in in_flight])
         process_each(
@@ -170,7 +170,7 @@ def _send_once(lease: Lease[Notification], method: SendMethod, policy: DeliveryP
 
 
 @transaction.atomic
-def _save_outcome(policy: DeliveryPolicy, attempt: Attempt, result: AttemptResult) -> bool:
+def _save_outcome(policy: DeliveryPolicy, attempt: Delivery, result: AttemptResult) -> bool:
     """Save an attempt's outcome, and return True if the notification was delivered.
 
     If another worker has since claimed the notification, a failure is discarded, but a success is still saved.

@@ -205,7 +205,7 @@ def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_si
 
 def claim(notification):
     (candidate,) = destinations.list_candidates(destinations.get_due_notifications().filter(pk=notification.pk), [])
-    return delivery.Attempt(candidate, destinations.claim(candidate))
+    return delivery.Delivery(candidate, destinations.claim(candidate))
 
 
 def steal_claim(notification):
