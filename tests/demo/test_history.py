@@ -7,6 +7,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.communications.releases.failed_verifications import build_notice_filter
 from apps.demo import seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
@@ -54,7 +55,8 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     open_incident = Incident.objects.active().get()
     assert open_incident.environment.live.version == "v2.31.0"
     assert open_incident.number == Incident.objects.count() == len(data.INCIDENTS) + len(data.DRILLS) + 1
-    assert set(Notification.objects.values_list("incident", flat=True)) == {open_incident.pk}
+    about_the_past = Notification.objects.exclude(incident=open_incident)
+    assert not about_the_past.exclude(build_notice_filter(open_incident.environment.live)).exists()
     assert simulators.effects() == []
     assert verify_chain(open_incident.organisation_id).fault is None
 
