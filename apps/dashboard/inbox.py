@@ -26,7 +26,7 @@ from apps.incidents.permissions import can_see_internal
 from apps.paging.models import Page
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
-from apps.rollbacks.engine.run_end import makes_target_live
+from apps.rollbacks.effects import makes_target_live
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates.approval import KIND as UPDATE_REQUEST_KIND

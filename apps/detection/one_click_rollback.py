@@ -25,6 +25,7 @@ from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import select_for_release
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import require_matching_default
 from apps.rollbacks.states import FINAL_STATES
 
@@ -130,7 +131,7 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         raise ApplicationError(f"The rollout of {stuck_release.version} is stuck. Select the release to restore.")
     incident_in_environment = scope.focus_on(incident, environment)  # an incident can affect several environments
     playbook_revision = select_for_release(incident_in_environment, deployment)
-    if get_definition(playbook_revision).keeps_release:  # the playbook recovers without switching releases
+    if not needs_target(get_definition(playbook_revision), environment):
         target = deployment
     else:
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).

@@ -16,7 +16,7 @@ from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, Attem
 CHANGING_KINDS = ("action", "human")
 
 
-class Effect(TextChoices):
+class Outcome(TextChoices):
     """The effect of a step on the systems it targets, in display order."""
 
     CHANGED = "changed", "Changed, left in place"
@@ -33,7 +33,7 @@ class Change:
 
     position: int
     name: str
-    effect: Effect
+    effect: Outcome
     parts: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -64,14 +64,14 @@ def _collapse_toggle(changes: dict[int, Change], planned: Mapping[int, StepSpec]
     toggle = planned[off_position].get("turns_off")
     for position, change in list(changes.items()):
         turned_it_on = position < off_position and planned[position].get("turns_on") == toggle
-        if turned_it_on and change.effect != Effect.UNCHANGED:
-            changes[position] = Change(position, change.name, Effect.UNDONE, change.parts)
+        if turned_it_on and change.effect != Outcome.UNCHANGED:
+            changes[position] = Change(position, change.name, Outcome.UNDONE, change.parts)
             changes.pop(off_position, None)
 
 
-def group_by_effect(changes: Sequence[Change]) -> list[tuple[Effect, list[Change]]]:
+def group_by_effect(changes: Sequence[Change]) -> list[tuple[Outcome, list[Change]]]:
     """Return the non-empty groups in display order."""
-    groups = [(effect, [change for change in changes if change.effect == effect]) for effect in Effect]
+    groups = [(effect, [change for change in changes if change.effect == effect]) for effect in Outcome]
     return [(effect, group) for effect, group in groups if group]
 
 
@@ -79,7 +79,7 @@ def summarize(changes: Sequence[Change]) -> str:
     """Return a sentence per effect that may outlast the run, or an empty string if there is none."""
     sentences = []
     for effect, group in group_by_effect(changes):
-        if effect not in {Effect.UNDONE, Effect.UNCHANGED}:
+        if effect not in {Outcome.UNDONE, Outcome.UNCHANGED}:
             names = "; ".join(str(change) for change in group)
             sentences.append(f"{effect.label}: {names}.")
     return " ".join(sentences)
@@ -96,8 +96,8 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
         return ""
     own_changes = [change for change in changes if change.position == failed.position]
     other_changes = [change for change in changes if change.position != failed.position]
-    is_partly_applied = any(change.effect == Effect.PARTIAL for change in own_changes)
-    has_other_changes = any(change.effect != Effect.UNCHANGED for change in other_changes)
+    is_partly_applied = any(change.effect == Outcome.PARTIAL for change in own_changes)
+    has_other_changes = any(change.effect != Outcome.UNCHANGED for change in other_changes)
     if not is_partly_applied and not has_other_changes:
         return ""
 
@@ -133,16 +133,16 @@ def get_step_change(step: Step, planned: StepSpec) -> Change:
     ambiguous_parts = possibly_applied_parts - applied_parts  # sent, but with an unknown outcome
 
     if step.compensated:  # the step was undone, but an undo covers only the parts known to be applied
-        effect = Effect.UNKNOWN if ambiguous_parts else Effect.UNDONE
+        effect = Outcome.UNKNOWN if ambiguous_parts else Outcome.UNDONE
     elif _may_have_been_undone(step):  # an undo was sent, but not verified
-        effect = Effect.UNKNOWN
+        effect = Outcome.UNKNOWN
     elif is_marked_done(step):  # by an operator, without verification
-        effect = Effect.MANUAL
+        effect = Outcome.MANUAL
     elif step.state == StepState.SUCCEEDED:
         had_nothing_to_do = not attempts and _was_already_in_place(step, planned)
-        effect = Effect.UNCHANGED if had_nothing_to_do else Effect.CHANGED
+        effect = Outcome.UNCHANGED if had_nothing_to_do else Outcome.CHANGED
     elif ambiguous_parts:
-        effect = Effect.UNKNOWN
+        effect = Outcome.UNKNOWN
     else:
         effect = _get_unverified_effect(step, attempts)
 
@@ -156,15 +156,15 @@ def _may_have_been_undone(step: Step) -> bool:
     return any(attempt.state in POSSIBLY_APPLIED_STATES for attempt in undo_attempts)
 
 
-def _get_unverified_effect(step: Step, attempts: Sequence[Attempt]) -> Effect:
+def _get_unverified_effect(step: Step, attempts: Sequence[Attempt]) -> Outcome:
     """Return the effect of a step that has not succeeded, from the provider's responses to its requests."""
     is_any_accepted = any(attempt.state in APPLIED_STATES for attempt in attempts)
     are_all_accepted = is_any_accepted and step.applied_at is not None  # set once the last request is accepted
     if are_all_accepted:
-        return Effect.UNKNOWN  # the change was not verified
+        return Outcome.UNKNOWN  # the change was not verified
     if is_any_accepted or any(attempt.is_partial for attempt in attempts):
-        return Effect.PARTIAL
-    return Effect.UNCHANGED
+        return Outcome.PARTIAL
+    return Outcome.UNCHANGED
 
 
 def _was_already_in_place(step: Step, planned: StepSpec) -> bool:
@@ -173,8 +173,8 @@ def _was_already_in_place(step: Step, planned: StepSpec) -> bool:
     return all(part in satisfied_parts for part in planned["parts"])
 
 
-def _manual_effect(step: Step) -> Effect:
+def _manual_effect(step: Step) -> Outcome:
     if step.state == StepState.SUCCEEDED:
-        return Effect.MANUAL
+        return Outcome.MANUAL
     # Once the instructions were shown, someone may have followed them without reporting back.
-    return Effect.UNKNOWN if has_run(step) and step.state != StepState.SKIPPED else Effect.UNCHANGED
+    return Outcome.UNKNOWN if has_run(step) and step.state != StepState.SKIPPED else Outcome.UNCHANGED

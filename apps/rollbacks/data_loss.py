@@ -10,7 +10,7 @@ from typing import Any
 from django.db.models import Case, Exists, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
 
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
-from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
+from apps.rollbacks.changes import CHANGING_KINDS, Outcome, get_changes
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
@@ -98,7 +98,7 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
     """
     effects = {change.position: change.effect for change in get_changes(steps, plan)}
     completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
-    may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
+    may_have_run = completed | {position for position, effect in effects.items() if effect != Outcome.UNCHANGED}
     undone = {step.position for step in steps if step.compensated}
 
     main_positions = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)}

@@ -1,223 +1,127 @@
-"""Summarises a run's effects: which steps were applied, which were not, and which are unknown or in flight."""
+"""A run's effects with their observed outcomes. They are stored when the run ends, so that they never change later."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from datetime import datetime
-from typing import NamedTuple
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
-from apps.providers import registry
-from apps.rollbacks.models import Attempt, Rollback, Step
+from django.db.models import Prefetch, prefetch_related_objects
+
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition.effects import EffectKind, Operation
+from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.tracking.host import get_hosting_connection
+from apps.rollbacks.changes import Outcome, get_step_change, is_marked_done
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.effect_types import Effect, EffectItem, EffectOutcome, Effects
+from apps.rollbacks.planning.effects import derive_effects, list_switch_steps
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
-from apps.rollbacks.states import (
-    APPLIED_STATES,
-    OPEN_ATTEMPT_STATES,
-    POSSIBLY_APPLIED_STATES,
-    STEP_IN_PROGRESS_STATES,
-    AttemptState,
-    StepState,
-)
+from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, StepState
+from apps.rollbacks.stored_types import StoredEffect
+from apps.timeline.audit.batch import update
 
 
-@dataclass(frozen=True)
-class InFlightRequest:
-    """A request whose outcome is not yet known. `until` is its deadline, or None while it is being reconciled."""
-
-    position: int
-    until: datetime | None
-
-
-class EffectFact(NamedTuple):
-    """An outcome and the steps that have it, such as "skipped" and "steps 1, 3–5"."""
-
-    label: str
-    steps: str
-    deadline: datetime | None = None
+def get_planned_effects(run: Rollback) -> Effects:
+    """Return what the run does or did, for a caller that needs no outcomes. Reads `plan` and `organisation`."""
+    if run.effects is not None:
+        return Effects(tuple(map(_parse, run.effects)))
+    return derive_effects(load_plan(run), get_organisation_time_zone(run.organisation))
 
 
-@dataclass(frozen=True)
-class EffectSummary:
-    """The positions of a plan's steps, grouped by outcome. Every step is in exactly one group.
+def get_effects(run: Rollback, steps: Sequence[Step] | None = None) -> Effects:
+    """Return the run's effects and their outcomes so far. Pass `steps` if they are loaded with their attempts.
 
-    `unverified` is the subset of `applied` that was accepted by the provider but has not been verified.
+    In a list, call `prefetch_effects` first.
     """
-
-    applied: Sequence[int]
-    partially_applied: Sequence[int]
-    unclear: Sequence[int]
-    in_flight: Sequence[InFlightRequest]
-    skipped: Sequence[int]
-    undo_unverified: Sequence[int]
-    undone: Sequence[int]
-    not_applied: Sequence[int]
-    unverified: Sequence[int] = ()
-
-    @property
-    def facts(self) -> list[EffectFact]:
-        """The step numbers grouped by outcome, such as "completed" or "skipped", for a one-line summary."""
-        running_facts = []
-        reconciling = []
-        for request in self.in_flight:
-            deadline = request.until  # set only while the request is being sent
-            if deadline:
-                running_facts.append(EffectFact("still running", format_steps([request.position]), deadline))
-            else:  # the portal is checking with the provider whether the request took effect
-                reconciling.append(request.position)
-
-        groups = (
-            ("sent, not yet verified", self.unverified),
-            ("partially completed", self.partially_applied),
-            ("outcome unknown", self.unclear),
-            ("checking outcome", reconciling),
-            ("skipped", self.skipped),
-            ("undo requested, not yet verified", self.undo_unverified),
-            ("undone", self.undone),
-            ("not completed", self.not_applied),
-        )
-        group_facts = [EffectFact(label, format_steps(positions)) for label, positions in groups if positions]
-        verified = [position for position in self.applied if position not in self.unverified]
-        completed_fact = EffectFact("completed", format_steps(verified) if verified else "none")
-        return [completed_fact, *group_facts, *running_facts]
+    effects = get_planned_effects(run)
+    if run.effects is not None:
+        return effects
+    if steps is None and run.approved_at:
+        steps = getattr(run, "effect_steps", None) or list(run.steps.prefetch_related("attempts"))
+    plan = load_plan(run)
+    return Effects(tuple(replace(effect, outcome=_observe(run, effect, plan, steps or ())) for effect in effects))
 
 
-GROUPS = ("applied", "partially_applied", "unclear", "skipped", "undo_unverified", "undone", "not_applied")
+def prefetch_effects(runs: Iterable[Rollback]) -> None:
+    """Load what `get_effects` needs for the runs that have not ended, or ended before effects were stored."""
+    unstored = [run for run in runs if run.effects is None]
+    prefetch_related_objects(unstored, "plan", "organisation")
+    steps = Prefetch("steps", Step.objects.prefetch_related("attempts"), to_attr="effect_steps")
+    prefetch_related_objects([run for run in unstored if run.approved_at], steps)
 
 
-def summarise_effects(steps: Iterable[Step]) -> EffectSummary:
-    """Group a run's steps by outcome. Runs no queries if the attempts are prefetched."""
-    positions_by_group: dict[str, list[int]] = {name: [] for name in GROUPS}
-    in_flight = []
-    unverified = []
-    for step in steps:
-        attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-        open_attempts = [attempt for attempt in attempts if attempt.state in OPEN_ATTEMPT_STATES]
-        if open_attempts:
-            in_flight.append(InFlightRequest(step.position, _get_deadline(open_attempts[0])))
-            continue
-        group = _classify_step(step, attempts)
-        positions_by_group[group].append(step.position)
-        if group == "applied" and step.state != StepState.SUCCEEDED:  # a step succeeds once its change is verified
-            unverified.append(step.position)
-    return EffectSummary(in_flight=in_flight, unverified=unverified, **positions_by_group)
+def store_effects(run: Rollback) -> None:
+    """Store the outcomes of a run that has just ended. Call in the transaction that ends it."""
+    run.effects = None  # the worker's cached copy may hold those of a transaction that was rolled back
+    run.effects = [_serialize(_confirm_switch(run, effect)) for effect in get_effects(run)]
+    update(run, ("effects",))
 
 
-def format_ranges(positions: Sequence[int]) -> str:
-    """Format positions compactly, with three or more consecutive ones as a range: "1, 3–5"."""
-    sequences: list[list[int]] = []
-    for position in positions:
-        continues_sequence = bool(sequences) and sequences[-1][-1] == position - 1
-        if continues_sequence:
-            sequences[-1].append(position)
-        else:
-            sequences.append([position])
+def makes_target_live(run: Rollback) -> bool:
+    """Return whether the run's switch steps, once they succeed, show that its target is live.
 
-    labels = []
-    for sequence in sequences:
-        if len(sequence) >= 3:
-            labels.append(f"{sequence[0]}–{sequence[-1]}")
-        else:
-            labels.extend(str(position) for position in sequence)
-    return ", ".join(labels)
-
-
-def format_steps(positions: Sequence[int]) -> str:
-    """Format positions with their noun: "step 2" or "steps 1, 3–5"."""
-    return f"step{'' if len(positions) == 1 else 's'} {format_ranges(positions)}"
-
-
-def _get_deadline(attempt: Attempt) -> datetime | None:
-    return attempt.send_before if attempt.state == AttemptState.IN_FLIGHT else None
-
-
-def _classify_step(step: Step, apply_attempts: Sequence[Attempt]) -> str:
-    """Return the outcome of a step with no request in flight."""
-    if step.state == StepState.SKIPPED:
-        return "skipped"
-    if step.compensated:
-        return "undone"
-    undo_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "compensate"]
-    if any(attempt.state in POSSIBLY_APPLIED_STATES for attempt in undo_attempts):
-        return "undo_unverified"
-    if step.state == StepState.SUCCEEDED or step.applied_at:
-        return "applied"
-
-    # A step may change several parts, such as feature flags, and each part has its own attempts.
-    applied_parts = {attempt.part for attempt in apply_attempts if attempt.state in APPLIED_STATES}
-    # CONFLICT is the state of an attempt whose outcome could not be determined.
-    parts_with_unknown_outcome = {attempt.part for attempt in apply_attempts if attempt.state == AttemptState.CONFLICT}
-    if any(part not in applied_parts for part in parts_with_unknown_outcome):
-        return "unclear"
-    if applied_parts or any(attempt.is_partial for attempt in apply_attempts):
-        return "partially_applied"
-    return "not_applied"
-
-
-NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
-
-
-def describe_uninterruptible_step(step: Step, spec: StepSpec) -> str:
-    """Return a notice if the step is running at its provider and cannot be interrupted, otherwise "".
-
-    The step's attempts should be prefetched.
+    A host that reports what it serves has the last word on a switch by a workflow or a manual step.
     """
-    if spec.get("interruptible", True) or step.state not in STEP_IN_PROGRESS_STATES:
-        return ""
-    may_be_applied = any(attempt.state not in NOT_APPLIED_STATES for attempt in step.attempts.all())
-    has_reached_provider = step.state == StepState.VERIFYING or may_be_applied
-    if not has_reached_provider:
-        return ""
-    provider_name = registry.get_provider(spec["provider"]).name
-    return (
-        f"This step is running at {provider_name} and cannot be interrupted. A pause or cancellation takes effect "
-        "after it finishes."
+    switch_steps = list_switch_steps(load_plan(run))
+    if any(step.get("serves_traffic") for step in switch_steps):
+        return True
+    return bool(switch_steps) and get_hosting_connection(run.environment) is None
+
+
+def _observe(run: Rollback, effect: Effect, plan: PlanDocument, steps: Sequence[Step]) -> EffectOutcome:
+    specs = {spec["position"]: spec for spec in plan["steps"] if spec["position"] in effect.positions}
+    own_steps = [step for step in steps if step.position in specs]
+    outcomes = {get_step_change(step, specs[step.position]).effect for step in own_steps}
+    if Outcome.UNDONE in outcomes and outcomes <= {Outcome.UNDONE, Outcome.UNCHANGED}:
+        return EffectOutcome.UNDONE
+    has_succeeded = all(step.state == StepState.SUCCEEDED and not step.compensated for step in own_steps)
+    if own_steps and has_succeeded and Outcome.UNKNOWN not in outcomes:
+        if outcomes == {Outcome.UNCHANGED}:
+            return EffectOutcome.ALREADY_DONE
+        return EffectOutcome.DONE if _is_verified(effect, specs, own_steps) else EffectOutcome.UNVERIFIED
+    if outcomes <= {Outcome.UNCHANGED}:
+        return EffectOutcome.NOT_DONE if run.state in FINAL_STATES else EffectOutcome.PENDING
+    if run.state in PROGRESSING_STATES:
+        return EffectOutcome.IN_PROGRESS
+    return EffectOutcome.UNKNOWN if Outcome.UNKNOWN in outcomes else EffectOutcome.PARTIAL
+
+
+def _is_verified(effect: Effect, specs: Mapping[int, StepSpec], steps: Sequence[Step]) -> bool:
+    """Return whether the success of these steps proves the effect."""
+    if effect.operation == Operation.RUN_STEPS:  # it claims no more than that they ran
+        return True
+    switches_traffic = effect.kind == EffectKind.RELEASE and effect.operation != Operation.ROLL_BACK_BACKEND
+    if switches_traffic:  # only a step that checks the public URL proves it
+        steps = [step for step in steps if specs[step.position].get("serves_traffic")]
+    return bool(steps) and not any(step.kind == "human" or is_marked_done(step) for step in steps)
+
+
+def _confirm_switch(run: Rollback, effect: Effect) -> Effect:
+    """Count a switch that no step could verify as done if the host reports the target's code as live."""
+    if effect.kind != EffectKind.RELEASE or effect.outcome != EffectOutcome.UNVERIFIED or makes_target_live(run):
+        return effect
+    live = Deployment.objects.filter(pk__in=Environment.objects.filter(pk=run.environment_id).values("live"))
+    has_target_code = ReleaseIdentity.load(run.target).build_same_code_filter()
+    is_confirmed = live.filter(has_target_code).exclude(pk=run.previous_id).exists()
+    return replace(effect, outcome=EffectOutcome.DONE) if is_confirmed else effect
+
+
+def _serialize(effect: Effect) -> StoredEffect:
+    return {
+        "operation": effect.operation,
+        "value": effect.value,
+        "positions": list(effect.positions),
+        "items": [list(item) for item in effect.items],
+        "outcome": effect.outcome,
+    }
+
+
+def _parse(stored: StoredEffect) -> Effect:
+    return Effect(
+        Operation(stored["operation"]),
+        stored["value"],
+        tuple(stored["positions"]),
+        tuple(EffectItem(*item) for item in stored["items"]),
+        EffectOutcome(stored["outcome"]),
     )
-
-
-def get_uninterruptible_notice(steps: Iterable[Step], plan: PlanDocument) -> str:
-    """Return a sentence naming the step that cannot be interrupted now, or ""."""
-    specs = {spec["position"]: spec for spec in plan["steps"]}
-    for step in steps:
-        if notice := describe_uninterruptible_step(step, specs[step.position]):
-            return f"Step {step.position}: {notice}"
-    return ""
-
-
-def load_uninterruptible_notice(rollback: Rollback) -> str:
-    """Load the run's plan and steps, then call `get_uninterruptible_notice`. Three queries."""
-    return get_uninterruptible_notice(rollback.steps.prefetch_related("attempts"), load_plan(rollback))
-
-
-ATTEMPT_DISPLAY_STATES: dict[str, str] = {
-    AttemptState.REJECTED: "failed",
-    AttemptState.NOT_SENT: "failed",
-    AttemptState.RECONCILED_NOT_APPLIED: "failed",
-    AttemptState.IN_FLIGHT: "running",
-}
-
-
-def list_part_results(step: Step, spec: StepSpec) -> list[dict[str, str]]:
-    """Return a result line for each part of a multi-part step, such as each feature flag that it changes.
-
-    Return nothing if the step has a single part or has sent no request. The step's attempts should be prefetched.
-    """
-    parts = [part for part in spec.get("parts", []) if part]
-    latest_attempts = _get_latest_attempts_by_part(step)
-    if len(parts) < 2 or not latest_attempts:
-        return []
-    return [_build_part_result(part, latest_attempts.get(part)) for part in parts]
-
-
-def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
-    apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-    oldest_first = sorted(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
-    return {attempt.part: attempt for attempt in oldest_first}  # later attempts overwrite earlier ones
-
-
-def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
-    """Return the display state, label ("fact") and text for one target of a step, such as a feature flag."""
-    if attempt is None:
-        return {"state": "pending", "fact": part, "text": "no request sent"}
-    if attempt.state in APPLIED_STATES:
-        return {"state": "passed", "fact": part, "text": attempt.verdict or attempt.message}
-    return {"state": ATTEMPT_DISPLAY_STATES.get(attempt.state, "unknown"), "fact": part, "text": attempt.message}

@@ -30,7 +30,15 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
-from apps.rollbacks.stored_types import Finding, Indicator, StepBaseline, StoredCheckStatus, StoredHold, StoredReading
+from apps.rollbacks.stored_types import (
+    Finding,
+    Indicator,
+    StepBaseline,
+    StoredCheckStatus,
+    StoredEffect,
+    StoredHold,
+    StoredReading,
+)
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
@@ -97,7 +105,8 @@ class Rollback(OrganisationRow):
 
     A member of a coordinated rollback has a `group` and a `group_stage`. Once it is `reserved`, no other run can start
     in its environment, even while it is still queued for its stage. The run of an unattended drill undoes its changes
-    before it ends, and can then succeed while `compensating`.
+    before it ends, and can then succeed while `compensating`. `target` is only a stand-in unless the plan switches the
+    release.
     """
 
     number = models.PositiveIntegerField()
@@ -139,6 +148,7 @@ class Rollback(OrganisationRow):
     approved_at = models.DateTimeField(null=True)
     first_call_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
+    effects: JSONOf[list[StoredEffect] | None] = models.JSONField(null=True)  # read them with `get_effects`
 
     objects = RollbackQuerySet.as_manager()
 

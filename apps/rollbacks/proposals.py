@@ -43,6 +43,7 @@ from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, canc
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
@@ -68,7 +69,7 @@ def select_target(incident: Incident, revision: Revision, target_ref: str | None
     """
     definition = get_definition(revision)
     environment = incident.environment
-    if definition.keeps_release and environment.live:
+    if environment.live and not needs_target(definition, environment):
         return environment.live
     target = resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
     if not target_ref:
@@ -151,13 +152,14 @@ def build_input(
 
     # The run replaces the live release, except that a rollback may instead replace one that is still rolling out.
     replaced_release = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
-    if definition.keeps_release and environment.live:  # the playbook does not switch releases
+    has_target = needs_target(definition, environment)
+    if environment.live and not has_target:
         target = environment.live
         replaced_release = environment.live
     elif replaced_release == target:
         raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
-    if not definition.keeps_release:
+    if has_target:
         require_reason_for_verdict(target, reason, by=by)  # a target that was rolled back or is known bad needs one
     return ProposalInput(
         incident,

@@ -99,3 +99,13 @@ class StepBaseline(TypedDict, total=False):
     uncounted: str  # why there are none
     released: ReleaseBaseline
     compared: list[StoredComparison]
+
+
+class StoredEffect(TypedDict):
+    """A serialized `Effect`."""
+
+    operation: str
+    value: str
+    positions: list[int]
+    items: list[list[str]]  # each a name and a value
+    outcome: str

@@ -16,11 +16,11 @@ from apps.databases.schedule import get_due_sources
 from apps.deployments.models import Environment
 from apps.rollbacks import data_loss, lifecycle, proposals
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import builder, repair_step
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target
+from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -115,7 +115,7 @@ def test_held_lock_stops_the_run_before_the_switch(scenario, release_with, postg
     repair, switch = rollback.steps.all()
     assert (rollback.state, switch.state, switch.attempts.count()) == ("needs_operator", "pending", 0)
     assert "lock timeout" in repair.message
-    assert summarise_effects([repair, switch]).not_applied == [1, 2]
+    assert summarise_outcomes([repair, switch]).not_applied == [1, 2]
     with pytest.raises(psycopg.errors.NotNullViolation):
         postgres.migrate(OLD_INSERT)
 

@@ -15,11 +15,11 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.rules.slots import expand_slots
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle, step_requests
-from apps.rollbacks.effects import EffectSummary, InFlightRequest, format_ranges, summarise_effects
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.options import list_operators, list_options
 from apps.rollbacks.models import Attempt, Rollback
+from apps.rollbacks.step_outcomes import InFlightRequest, OutcomeSummary, format_ranges, summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
@@ -269,7 +269,7 @@ def test_accepted_step_is_not_shown_as_done_until_verified(scenario: Scenario) -
 
 
 def test_unverifiable_step_is_reported_as_unclear(scenario: Scenario, unverifiable_rollback: Rollback) -> None:
-    progress = summarise_effects(unverifiable_rollback.steps.prefetch_related("attempts"))
+    progress = summarise_outcomes(unverifiable_rollback.steps.prefetch_related("attempts"))
     assert (progress.unclear, progress.not_applied) == ([1], [])
 
 
@@ -292,7 +292,7 @@ def test_cancellation_between_idempotent_retries_reports_step_as_unclear(scenari
     loop.advance(rollback.pk)  # until it waits for its next attempt
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     rollback = scenario.run(rollback)
-    progress = summarise_effects(rollback.steps.prefetch_related("attempts"))
+    progress = summarise_outcomes(rollback.steps.prefetch_related("attempts"))
     assert (rollback.state, progress.unclear, progress.not_applied) == ("cancelled", [1], [])
 
 
@@ -314,7 +314,7 @@ def test_retry_of_accepted_step_only_verifies_after_external_revert(scenario: Sc
 def test_step_positions_are_formatted_as_ranges(scenario: Any) -> None:
     assert format_ranges([1, 2, 4, 5, 6, 9]) == "1, 2, 4–6, 9"
     sent_at = scenario.incident.started_at
-    progress = EffectSummary(
+    progress = OutcomeSummary(
         applied=[1, 2],
         partially_applied=[],
         unclear=[],

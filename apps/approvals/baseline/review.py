@@ -20,7 +20,7 @@ from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.binding import Binding
 from apps.approvals.baseline.descriptions import ChangeGroup, group_changes
 from apps.approvals.baseline.entries import Entry
-from apps.approvals.baseline.unreviewed import describe_effects, list_unconfirmed_waivers, list_unreviewed_changes
+from apps.approvals.baseline.unreviewed import describe_outcomes, list_unconfirmed_waivers, list_unreviewed_changes
 from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
 from apps.approvals.requests.lifecycle import StaleRequestError, hash_content, void
 from apps.approvals.rules.removed_approvers import is_team_of_one, works_alone
@@ -77,7 +77,7 @@ def build_summary(organisation: Organisation) -> ReviewSummary:
     """Describe everything that awaits review. The number of queries does not depend on the number of changes."""
     changes = list_reviewable(organisation)
     groups = group_changes(organisation.pk, changes)
-    effects = describe_effects(organisation.pk, [group.entries for group in groups])
+    effects = describe_outcomes(organisation.pk, [group.entries for group in groups])
     edits = Event.objects.filter(
         organisation=organisation,
         kind__in=EDIT_EVENT_KINDS,
@@ -114,7 +114,7 @@ def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
         or (change.kind == EntryKind.CONNECTION and change.live["id"] == str(subject_id))
     ]
     changes.sort(key=lambda change: change.kind != EntryKind.ENVIRONMENT)
-    effect = describe_effects(organisation_id, [changes])[0] if changes else ""
+    effect = describe_outcomes(organisation_id, [changes])[0] if changes else ""
     return effect and f"{effect} Request a review under Settings → Unreviewed changes."
 
 

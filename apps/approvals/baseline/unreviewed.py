@@ -61,7 +61,7 @@ def list_unconfirmed_waivers(organisation_id: UUID) -> list[Entry]:
     ]
 
 
-def describe_effects(organisation_id: UUID, groups: Iterable[Sequence[Entry]]) -> list[str]:
+def describe_outcomes(organisation_id: UUID, groups: Iterable[Sequence[Entry]]) -> list[str]:
     """Say what each group of changes to one subject affects until it is reviewed, or "" if nothing. Two queries."""
     waivers = _list_start_waivers(organisation_id)
     scopes = {row.pk: EnvironmentScope.from_environment(row) for row in list_environments(organisation_id)}

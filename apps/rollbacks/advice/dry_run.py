@@ -40,6 +40,7 @@ from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, StepSpec, parse_plan
 from apps.rollbacks.planning.provider_state import StepObservations, group_observations
@@ -346,7 +347,7 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
 
     `previous` is the deployment to roll back from. `identifier` is the user's choice, or empty for the default.
     """
-    if definition.keeps_release and previous:  # the playbook does not change the live release
+    if previous and not needs_target(definition, incident.environment):
         return previous
     is_past_incident = incident.resolved_at is not None
     if is_past_incident and previous is not None and not identifier:  # the usual default depends on what is live now

@@ -27,6 +27,7 @@ from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.approval_rules import predict_start_policy
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, to_canonical_json
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 from apps.rollbacks.planning.read_policy import (
@@ -82,7 +83,7 @@ class ProposalPreview:
     @property
     def source(self) -> Deployment | None:
         """The release that the run replaces."""
-        if self.definition.kind == "rollback" and not self.definition.keeps_release:
+        if self.definition.kind == "rollback" and needs_target(self.definition, self.environment):
             return self.environment.rollback_source(self.target)
         return self.environment.live
 

@@ -12,6 +12,7 @@ from apps.deployments.models import Deployment
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.rollbacks.commits.queue import MAX_PROPOSAL_AGE, get_repository_links, get_sha
 from apps.rollbacks.models import Comparison, Rollback
+from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import ComparisonStatus
 
@@ -127,18 +128,8 @@ def find_fetched_changes(approval_request: ApprovalRequest) -> CodeChanges | Non
 
 
 def replaces_release(rollback: Rollback) -> bool:
-    """Return True if the run can replace a known release, unlike one that only touches flags, caches or data."""
-    if rollback.previous_id is None or rollback.previous_id == rollback.target_id:
-        return False
-    for step in load_plan(rollback)["steps"]:
-        # A manual step could do anything, so assume that it replaces the release.
-        if step["kind"] == "human" or step.get("serves_traffic"):
-            return True
-        # Older plans lack `changes_release`, so assume that each of their actions does.
-        is_action = step["kind"] == "action"
-        if step.get("changes_release", is_action):
-            return True
-    return False
+    """Return True if the run switches from a known release to its target."""
+    return rollback.previous_id not in (None, rollback.target_id) and bool(list_switch_steps(load_plan(rollback)))
 
 
 def _describe_range(commit_range: dict[str, Any], pull_request_noun: str) -> str:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle, recovery
+from apps.rollbacks.effects import store_effects
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.environment_queue import is_only_monitoring, list_remaining_steps, list_runs_ahead
 from apps.rollbacks.groups.models import RollbackGroup
@@ -102,6 +103,7 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
         RollbackState.SUPERSEDED,
         reason=f"Changes were applied, but {run.reference} started before monitoring finished. {progress_text}",
     )
+    store_effects(earlier_run)
     record_run_event(
         events.SUPERSEDED, earlier_run, by=SYSTEM, title=earlier_run.title, next=run.reference, seen=progress_text
     )

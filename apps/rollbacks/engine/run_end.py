@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from apps.accounts.visibility import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
-from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.live_release import lift_pin
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.changes import describe_failure, get_changes, summarize
-from apps.rollbacks.effects import summarise_effects
+from apps.rollbacks.effects import makes_target_live, store_effects
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.plan_types import StepSpec, load_plan
+from apps.rollbacks.planning.effects import list_switch_steps
+from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepState
+from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit.batch import update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
 
 def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause | None = None) -> None:
@@ -82,11 +82,11 @@ def start_compensation(leased_run: LeasedRun) -> None:
 def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
     """Move the run to a final or paused state and apply the side effects: events, checklists, incident state."""
     with leased_run.fenced_if_unchanged() as run:  # a transaction that requires this worker to still hold the lease
-        effect_summary = ""  # what a failed or cancelled run had already changed
+        outcome_summary = ""  # what a failed or cancelled run had already changed
         if state in {RollbackState.CANCELLED, RollbackState.FAILED}:
             steps = list(run.steps.prefetch_related("attempts"))
             changes = get_changes(steps, load_plan(run))
-            effect_summary = f"{summarize(changes)} {describe_effects(steps)}".strip()
+            outcome_summary = f"{summarize(changes)} {describe_outcomes(steps)}".strip()
             if state == RollbackState.FAILED:
                 reason = describe_failure(steps, changes) or reason
 
@@ -97,16 +97,18 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
         elif state == RollbackState.PAUSED:
             approval_validity = paused_runs.get_validity(run)
             reason = paused_runs.PAUSE_REASONS[approval_validity]
-        reason = f"{reason} {effect_summary}".strip()
+        reason = f"{reason} {outcome_summary}".strip()
 
         if state in FINAL_STATES:
             _close_running_steps(leased_run)
         transition_run(run, state, reason=reason)
-        _apply_end_effects(run, state, reason, effect_summary)
+        if state in FINAL_STATES:
+            store_effects(run)
+        _apply_end_effects(run, state, reason, outcome_summary)
     failpoint("finished")
 
 
-def _apply_end_effects(run: Rollback, state: str, reason: str, effect_summary: str) -> None:
+def _apply_end_effects(run: Rollback, state: str, reason: str, outcome_summary: str) -> None:
     """Record that the run has paused or ended. If it has ended, also update its checklists and incident."""
     if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
         checklists.record_playbook_use(run)
@@ -115,7 +117,7 @@ def _apply_end_effects(run: Rollback, state: str, reason: str, effect_summary: s
     elif state == RollbackState.SUCCEEDED:
         _handle_success(run)
     elif state == RollbackState.CANCELLED:
-        record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=effect_summary)
+        record_run_event(events.CANCELLED, run, by=SYSTEM, title=run.title, summary=outcome_summary)
         _handle_halt(run, reason)
     else:
         record_run_event(events.FAILED, run, by=SYSTEM, title=run.title, reason=reason)
@@ -144,49 +146,16 @@ def _handle_success(run: Rollback) -> None:
 
 def apply_follow_up(run: Rollback) -> None:
     """After the run's changes are made, record the live release and open the follow-up checklists."""
-    is_roll_forward = run.kind != "rollback"
     if makes_target_live(run):
-        if not _has_failed_to_switch_release(run):
+        switch_steps = list_switch_steps(load_plan(run))
+        traffic_steps = [step for step in switch_steps if step.get("serves_traffic")]
+        positions = [step["position"] for step in traffic_steps or switch_steps]
+        if run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists():
             served_release.record_target_live(run)  # for a roll-forward, this also unblocks deployments
-    elif is_roll_forward:  # no release to record, but deployments are still blocked by the earlier rollback's pin
+    elif run.kind != "rollback":  # deployments are still blocked by the earlier rollback's pin
         lift_pin(run.environment, by=SYSTEM, rollback=run)
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)
-
-
-def makes_target_live(run: Rollback) -> bool:
-    """Return True if the run's success can be taken to mean that its target deployment is now live."""
-    steps = load_plan(run)["steps"]
-    if any(step.get("action") == RESUME_GITOPS_ACTION for step in steps):
-        return False  # Git decides what goes live
-    is_roll_forward = run.kind != "rollback"
-    if is_roll_forward:
-        return True
-    switches_traffic_to_target = any(step.get("serves_traffic") for step in steps)
-    if switches_traffic_to_target:
-        return True
-
-    # Other steps, such as manual ones, might change the release. Assume so only if no hosting provider reports it.
-    if get_hosting_connection(run.environment):
-        return False
-    return any(map(_may_change_release, steps))
-
-
-def _may_change_release(step: StepSpec) -> bool:
-    return step["kind"] == "human" or step.get("changes_release", step["kind"] == "action")
-
-
-def _has_failed_to_switch_release(run: Rollback) -> bool:
-    """Return True if the plan has steps that could switch the release, and none of them succeeded."""
-    steps = load_plan(run)["steps"]
-    # Prefer the steps that switch traffic to the target. Without any, consider all that may change the release.
-    switching_steps = [step for step in steps if step.get("serves_traffic")]
-    if not switching_steps:
-        switching_steps = [step for step in steps if _may_change_release(step)]
-    positions = [step["position"] for step in switching_steps]
-    if not positions:
-        return False
-    return not run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists()
 
 
 def _handle_halt(run: Rollback, reason: str) -> None:
@@ -196,9 +165,9 @@ def _handle_halt(run: Rollback, reason: str) -> None:
     recovery.end_after_run(run, reason=reason)
 
 
-def describe_effects(steps: list[Step]) -> str:
+def describe_outcomes(steps: list[Step]) -> str:
     """Summarise the run's effects: "Completed: steps 1, 2. Outcome unknown: step 4. Not completed: steps 5–7."."""
-    return " ".join(f"{fact.label.capitalize()}: {fact.steps}." for fact in summarise_effects(steps).facts)
+    return " ".join(f"{fact.label.capitalize()}: {fact.steps}." for fact in summarise_outcomes(steps).facts)
 
 
 def _get_cancellation_reason(run: Rollback) -> str:

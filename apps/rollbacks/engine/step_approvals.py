@@ -19,7 +19,6 @@ from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks import events, paused_runs, wake
-from apps.rollbacks.effects import format_ranges, summarise_effects
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lifecycle import lock_requested_step
@@ -36,6 +35,7 @@ from apps.rollbacks.planning.formatting import (
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.title import format_step_request_title
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.step_outcomes import format_ranges, summarise_outcomes
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit.batch import update
@@ -134,7 +134,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
         facts.append(Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}"))
     if undo := spec.get("undo"):
         facts.append(Fact("Undo", undo))
-    applied_positions_text = format_ranges(summarise_effects(steps).applied)  # a number, or ranges
+    applied_positions_text = format_ranges(summarise_outcomes(steps).applied)  # a number, or ranges
     noun = "Step" if applied_positions_text.isdigit() else "Steps"
     facts.append(Fact("Completed steps", f"{noun} {applied_positions_text}" if applied_positions_text else "None"))
     completed_actions = [other for other in steps if other.kind == "action" and other.state == StepState.SUCCEEDED]

@@ -16,8 +16,7 @@ from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.changes import Change, Effect, get_changes, get_step_change, group_by_effect, has_run
-from apps.rollbacks.effects import format_steps
+from apps.rollbacks.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Attempt, Rollback, Step
@@ -28,6 +27,7 @@ from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.steps import format_with_versions
 from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepState
+from apps.rollbacks.step_outcomes import format_steps
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
@@ -62,18 +62,18 @@ HEADLINES = {
     StopKind.CANCELLED: "Cancelled at step {position}",
 }
 EFFECT_LABELS = {
-    Effect.CHANGED: "Changed, not undone",
-    Effect.PARTIAL: "Partially changed",
-    Effect.MANUAL: "Marked as done",
-    Effect.UNKNOWN: "Unknown",
-    Effect.UNDONE: "Changed, then undone",
-    Effect.UNCHANGED: "Not changed",
+    Outcome.CHANGED: "Changed, not undone",
+    Outcome.PARTIAL: "Partially changed",
+    Outcome.MANUAL: "Marked as done",
+    Outcome.UNKNOWN: "Unknown",
+    Outcome.UNDONE: "Changed, then undone",
+    Outcome.UNCHANGED: "Not changed",
 }
 
 
 @dataclass(frozen=True)
 class SummaryRow:
-    """One line on the state of production. `key` is an `Effect` value, "not_run", "none" or "live"."""
+    """One line on the state of production. `key` is an `Outcome` value, "not_run", "none" or "live"."""
 
     key: str
     label: str
@@ -137,7 +137,7 @@ class FailureSummary:
             SummaryRow(effect.value, EFFECT_LABELS[effect], _format_changes(group, effect))
             for effect, group in group_by_effect(self.changes)
         ]
-        if all(change.effect == Effect.UNCHANGED for change in self.changes):
+        if all(change.effect == Outcome.UNCHANGED for change in self.changes):
             rows.insert(0, SummaryRow("none", "Changed", "Nothing"))
         if self.not_run:
             rows.append(SummaryRow("not_run", "Not run", format_steps(self.not_run).capitalize()))
@@ -224,7 +224,7 @@ def _classify_stuck_step(plan: PlanDocument, step: Step) -> StopKind:
     # A request was not accepted, but it may still have taken effect.
     spec = plan["steps"][step.position - 1]
     effect = get_step_change(step, spec).effect
-    return StopKind.UNKNOWN if effect == Effect.UNKNOWN else StopKind.FAILED
+    return StopKind.UNKNOWN if effect == Outcome.UNKNOWN else StopKind.FAILED
 
 
 def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
@@ -235,7 +235,7 @@ def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
         if step.kind == "action" and step.role in MESSAGE_ROLES:
             spec = plan["steps"][step.position - 1]
             change = get_step_change(step, spec)
-            if change.effect == Effect.UNKNOWN:
+            if change.effect == Outcome.UNKNOWN:
                 changes.append(change)
     return changes
 
@@ -307,7 +307,7 @@ def _get_advice(rollback: Rollback, step: Step, cause: Cause | None) -> str:
 def get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[Change]) -> str:
     """Return the last known live version, unless an unconfirmed step of the run may have replaced it."""
     traffic_step_positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
-    unconfirmed_effects = {Effect.UNKNOWN, Effect.PARTIAL, Effect.MANUAL}
+    unconfirmed_effects = {Outcome.UNKNOWN, Outcome.PARTIAL, Outcome.MANUAL}
     if any(change.position in traffic_step_positions and change.effect in unconfirmed_effects for change in changes):
         return ""
     live = rollback.environment.live
@@ -330,9 +330,9 @@ def _describe_cancellation(rollback: Rollback) -> str:
     return as_sentence(f"Cancelled by {event.actor_name}: {ReasonDetails.parse(event.details).reason}")
 
 
-def _format_changes(changes: Sequence[Change], effect: Effect) -> str:
+def _format_changes(changes: Sequence[Change], effect: Outcome) -> str:
     """List the changes. Only the list of steps that changed nothing is shortened."""
-    if effect != Effect.UNCHANGED:
+    if effect != Outcome.UNCHANGED:
         return "; ".join(map(str, changes))
     names = [change.name for change in changes]
     if len(names) > MAX_LISTED_CHANGES:

@@ -15,7 +15,6 @@ from apps.approvals.rules.slots import describe_requirement, format_approvers, j
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
-from apps.rollbacks.effects import EffectSummary, format_ranges, summarise_effects
 from apps.rollbacks.interventions.new_credentials import is_only_blocker
 from apps.rollbacks.interventions.requests import evaluate_policy, retry_may_duplicate
 from apps.rollbacks.interventions.results import is_approval_denied, list_undoable_positions
@@ -41,6 +40,7 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
+from apps.rollbacks.step_outcomes import OutcomeSummary, format_ranges, summarise_outcomes
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from rollback_portal.sdk.contract import IdempotencyClass
 
@@ -391,7 +391,7 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
         for run_step in steps
     ]
     rows_with_cleanup = annotate_cleanup(rows, active_toggles)
-    consequences = describe_cancellation(rows_with_cleanup, summarise_effects(steps))
+    consequences = describe_cancellation(rows_with_cleanup, summarise_outcomes(steps))
     return StepOption(
         name="cancellation",
         title="Cancel rollback",
@@ -402,7 +402,7 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
     )
 
 
-def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> str:
+def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary) -> str:
     """Describe what cancelling the run would mean for its steps: which stay done, finish first or never run."""
     running = _find_running_positions(steps, summary)
     clauses = []
@@ -419,7 +419,7 @@ def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSum
     return join_names(clauses, "and") + "."
 
 
-def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> set[int]:
+def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary) -> set[int]:
     # A manual step ends immediately on cancellation, so it never counts as running.
     automated_steps = [step for step in steps if not step.get("by_hand")]
     running = {step["position"] for step in automated_steps if step["state"] in STEP_IN_PROGRESS_STATES}
@@ -427,7 +427,7 @@ def _find_running_positions(steps: Sequence[Mapping[str, Any]], summary: EffectS
     return running
 
 
-def _describe_attempted_steps(summary: EffectSummary, running: set[int]) -> list[str]:
+def _describe_attempted_steps(summary: OutcomeSummary, running: set[int]) -> list[str]:
     """Describe what cancelling means for the steps that were attempted and are no longer running."""
     done = [position for position in summary.applied if position not in running]
     unclear = [position for position in (*summary.unclear, *summary.partially_applied) if position not in running]
@@ -440,7 +440,7 @@ def _describe_attempted_steps(summary: EffectSummary, running: set[int]) -> list
 
 
 def _describe_remaining_steps(
-    steps: Sequence[Mapping[str, Any]], summary: EffectSummary, running: set[int]
+    steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary, running: set[int]
 ) -> list[str]:
     """Describe what cancelling means for the steps ahead: only cleanup, such as ending maintenance mode, still runs."""
     cleanup_by_position = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}

@@ -16,6 +16,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import DataLoss
 from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
+from apps.rollbacks.planning.effects import needs_target
 
 NO_PLAYBOOK_MESSAGE = "No published playbook can run with this environment's connections."
 
@@ -68,7 +69,7 @@ def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
         if deployment.playbook:  # the deployment was registered with a specific playbook
             is_selected = playbook.slug == deployment.playbook
         else:  # use the first playbook for this service that replaces the live release
-            replaces_release = not definition.keeps_release
+            replaces_release = needs_target(definition, incident.environment)
             is_selected = replaces_release and definition.fits.includes_service(incident.service.known_slugs)
         if is_selected and playbook.published:
             return playbook.published

@@ -21,6 +21,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
+from apps.playbooks.definition.effects import Operation, predict_operations
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
@@ -29,6 +30,7 @@ from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
+from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.incident_assessments import list_assessments
@@ -410,6 +412,10 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         header["chosen_because"] = proposal_input.reason
     if is_configuration_only(proposal_input.target, replaced, header["kind"]):
         header["configuration_only"] = True
+    if proposal_input.target != replaced and not switches_release(
+        proposal_input.definition, proposal_input.environment
+    ):
+        header["keeps_release"] = True
     if proposal_input.repair_schema:
         header["repair_schema"] = True
     return header
@@ -434,12 +440,20 @@ def _collect_losses(
     """Return the data loss warnings from the playbook, its steps, the reverted releases and the schema check."""
     losses = [render_loss(loss.text, values) for loss in definition.all_losses]
     losses += [loss for step in steps for loss in list_step_losses(step)]
-    if definition.kind == "rollback":
+    if _may_revert_code(definition):
         losses += reverted.losses
     losses = list(dict.fromkeys(losses))
     if schema_loss:
         losses.append(schema_loss)
     return sort_plan_losses(losses, steps, schema_loss)  # the most severe first, which includes `schema_loss`
+
+
+def _may_revert_code(definition: Definition) -> bool:
+    """Return whether the selected steps can bring back older code, to which the reverted releases' losses apply."""
+    reverting = {Operation.ROLL_BACK, Operation.REVERT_PULL_REQUEST, Operation.RESET_BRANCH}
+    return definition.kind == "rollback" and not reverting.isdisjoint(
+        predict_operations(definition, assume_switch=True)
+    )
 
 
 def _collect_risks(steps: Sequence[StepSpec]) -> list[str]:

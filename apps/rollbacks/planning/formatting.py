@@ -9,11 +9,12 @@ from typing import Any
 
 from apps.approvals.rules.slots import format_approvers
 from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.playbooks.definition.effects import DATA_ROLES
 from apps.playbooks.printing.elements import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning.effects import get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, StepSpec
-from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
 from rollback_portal.sdk.durations import format_duration
 
 
@@ -27,10 +28,10 @@ class DatabaseImpact:
 
 def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
     """Return the plan's most serious effect on the database."""
-    if any(overwrites_data(step) for step in plan["steps"]):
+    if any(get_traits(step).overwrites_data for step in plan["steps"]):
         return DatabaseImpact("warn", "Overwritten by this plan")
 
-    verdict = schema_compatibility.get_plan_verdict(plan)
+    verdict = schema_compatibility.get_plan_verdict(plan) if list_switch_steps(plan) else None
     may_write_data = any(_can_write_data(step) for step in plan["steps"])
     if verdict:
         compatibility = verdict["fit"]  # of the target release's code with the current schema

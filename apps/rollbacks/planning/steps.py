@@ -14,6 +14,7 @@ from apps.deployments.connection_roles import READ_ONLY_ROLES
 from apps.deployments.models import Environment
 from apps.deployments.validation import PUBLIC_PORTS
 from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS
+from apps.playbooks.definition.effects import RELEASING_ROLES
 from apps.playbooks.definition.placeholders import (
     PLACEHOLDER_LABELS,
     MissingPlaceholderError,
@@ -43,9 +44,6 @@ from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 from rollback_portal.sdk.shared.hosting.state import RESTORE_POINT_KEY
 
 OPTIONAL_STEP_FIELDS: Final = ("if_it_fails", "turns_on", "turns_off")  # included only when set
-
-
-RELEASING_ROLES = frozenset({"hosting", "code", "backend"})  # only these can change the release
 
 
 FOLLOW_UP_POSITION = 0  # follow-up checks are not steps

@@ -15,8 +15,7 @@ from django.urls import reverse
 from apps.deployments.models import Environment
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.changes import Effect, get_step_change, has_run, is_marked_done
-from apps.rollbacks.effects import describe_uninterruptible_step, list_part_results
+from apps.rollbacks.changes import Outcome, get_step_change, has_run, is_marked_done
 from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import describe_step, format_step_approvers, get_executor_name
@@ -31,6 +30,7 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
+from apps.rollbacks.step_outcomes import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.verification import hold_time, row_counts
 
 MAX_LOG_LINES = 40
@@ -91,7 +91,7 @@ def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[st
         return {"mark": "unknown", "word": "Marked done"}
     # An action that waits for an operator has the state UNKNOWN. If its effect is known, show it as a failure instead.
     awaits_operator = step.state == StepState.UNKNOWN and step.kind == "action"
-    is_known_failure = awaits_operator and get_step_change(step, spec).effect != Effect.UNKNOWN
+    is_known_failure = awaits_operator and get_step_change(step, spec).effect != Outcome.UNKNOWN
     if is_known_failure:
         return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
     return {"mark": step.state}
@@ -263,7 +263,7 @@ def _format_result(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     if not is_completed_action:
         return ""
     change = get_step_change(step, spec)
-    if change.effect == Effect.UNCHANGED:
+    if change.effect == Outcome.UNCHANGED:
         return "No change"
     if spec.get("serves_traffic"):
         return f"Switched to {rollback.target.version}"

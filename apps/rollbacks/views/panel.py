@@ -26,13 +26,13 @@ from apps.deployments.live_sources import list_crashing_processes
 from apps.health.readings import Readings, get_readings
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve
-from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
+from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.run_page import LoadedRun, build_shared_context, build_status_context, load_run
 from apps.rollbacks.views.viewer_context import (
@@ -185,7 +185,7 @@ def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]
     rollback = run.rollback
     if rollback.state in FINAL_STATES:
         return {"pending_requests": ()}
-    effect_summary = summarise_effects(run.steps)
+    outcome_summary = summarise_outcomes(run.steps)
     # Active toggles, such as a maintenance page, are turned off by their cleanup steps even if the run is cancelled.
     step_rows = annotate_cleanup(build_step_outlines(rollback, run.steps, run.plan), run.active_toggles)
     current_step = find_current_step(rollback, run.steps, run.active_toggles)
@@ -195,9 +195,9 @@ def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]
     step_options = list_options(rollback, current_step, person) if current_step and needs_operator else []
     enabled_options = [option for option in step_options if not option.why_not]
     return {
-        "effect_summary": effect_summary,
+        "outcome_summary": outcome_summary,
         "step_options": enabled_options,
         "pending_requests": get_open_requests([step.pk for step in run.steps]) if may_have_open_requests else (),
-        "cancel_dialog": build_cancel_dialog(rollback, step_rows, effect_summary),
-        "actions": get_available_actions(rollback, person, step_rows, effect_summary),
+        "cancel_dialog": build_cancel_dialog(rollback, step_rows, outcome_summary),
+        "actions": get_available_actions(rollback, person, step_rows, outcome_summary),
     }

@@ -47,6 +47,7 @@ from apps.rollbacks.planning.available_playbooks import (
     list_available,
     list_unavailable,
 )
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
@@ -149,7 +150,7 @@ class ProposalPage:
         preview = preview or self._build_preview(selected, selected_option, inputs)
 
         # The user can also roll back to a release that the hosting provider has, but the portal has not stored.
-        rolls_back_release = self.kind == "rollback" and not definition.keeps_release
+        rolls_back_release = self.kind == "rollback" and needs_target(definition, self.environment)
         unstored_releases = list_unstored_releases(self.environment) if rolls_back_release else []
 
         # Conditions on these facts decide which of the playbook's steps apply.
@@ -189,7 +190,7 @@ class ProposalPage:
 
     def _list_target_options(self, definition: Definition, inputs: dict[str, object]) -> list[TargetOption]:
         """Return the selectable releases and, for a rollback, whether each fits the current database schema."""
-        if definition.keeps_release:  # the playbook does not change the live release
+        if not needs_target(definition, self.environment):
             return []
         is_rollback = self.kind == "rollback"
         targets = _list_targets(self.request, self.incident, is_rollback=is_rollback)
@@ -218,7 +219,7 @@ class ProposalPage:
             incident=self.submission.incident,
             environment=self.environment,
             revision=selected.playbook.published,
-            target=self.environment.live if selected.definition.keeps_release else target,
+            target=target if needs_target(selected.definition, self.environment) else self.environment.live,
             inputs=inputs,
             requester=self.request.person,
             reason=self.form.get_text("reason"),

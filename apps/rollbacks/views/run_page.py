@@ -30,20 +30,20 @@ from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
-from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
-from apps.rollbacks.engine.run_end import makes_target_live
+from apps.rollbacks.effects import makes_target_live
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning.effects import get_traits
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.recent_changes import find_suggestion_finding
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
-from apps.rollbacks.planning.title import build_run_title, can_change_release
+from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
@@ -64,6 +64,7 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
+from apps.rollbacks.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.live import stream
 from apps.timeline.models import Event
@@ -157,7 +158,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
     incident_label = get_label(rollback.incident, visibility)
     changes_release = makes_target_live(rollback)
     # With a build or a manual step the result is unknown, so both `changes_release` and `keeps_release` can be False.
-    may_replace_release = changes_release or any(can_change_release(spec) for spec in run.plan["steps"])
+    may_replace_release = changes_release or any(get_traits(spec).may_deploy for spec in run.plan["steps"])
     is_finished = rollback.state in FINAL_STATES
     phase_context = (
         _build_progress_context(run, blockers.reason) if rollback.approved_at else _build_review_context(run)
@@ -217,7 +218,7 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
     losses = list_loss_statuses(run.steps, run.plan)
     context: dict[str, object] = {
         "active_toggles": run.active_toggles,
-        "effect_summary": summarise_effects(run.steps),
+        "outcome_summary": summarise_outcomes(run.steps),
         "uninterruptible_notice": get_uninterruptible_notice(run.steps, run.plan),
         "notification_failure": _get_notification_failure(rollback),
         "current_step": find_current_step(rollback, run.steps, run.active_toggles),

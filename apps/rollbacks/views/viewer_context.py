@@ -22,7 +22,6 @@ from apps.approvals.single_operator import may_work_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import NotFoundError
 from apps.rollbacks import paused_runs, permissions
-from apps.rollbacks.effects import EffectSummary
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
@@ -30,6 +29,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
+from apps.rollbacks.step_outcomes import OutcomeSummary
 from apps.rollbacks.views.run_page import with_page_relations
 
 NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."
@@ -85,7 +85,7 @@ def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
 
 
 def get_available_actions(
-    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
+    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary
 ) -> dict[str, object]:
     """Return whether the viewer may pause, resume or cancel now, with a reason if not."""
     permission = permissions.may_operate(person, rollback)
@@ -99,7 +99,7 @@ def get_available_actions(
 
 
 def _get_single_run_actions(
-    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
+    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary
 ) -> dict[str, object]:
     """Return which buttons an operator gets for a run outside a group, and the notices that go with them."""
     cancel_permission = permissions.can_cancel(rollback)
@@ -144,7 +144,7 @@ def _format_uninterruptible_steps(steps: Sequence[Mapping[str, Any]]) -> str:
 
 
 def build_cancel_dialog(
-    rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
+    rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: OutcomeSummary
 ) -> dict[str, Any]:
     """Return the cancel dialog's context: its intro (`lead`), step outcomes (`points`) and dismiss label (`keep`)."""
     if rollback.group_id:
@@ -170,7 +170,7 @@ def build_cancel_dialog(
     return {"url": url, "title": title, "lead": lead, "points": step_outcomes, "keep": dismiss_label}
 
 
-def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
+def _get_cancel_outcome_label(step: Mapping[str, Any], summary: OutcomeSummary) -> str:
     """Return a label for what would happen to the step if the run were cancelled now."""
     position = step["position"]
     is_cleanup_step = step.get("turns_off")  # such as ending maintenance mode

@@ -57,32 +57,34 @@ MANUAL_STEP = {"kind": "human", "name": "Deploy", "instructions": "Type `make de
         (
             [VARIABLE, REBUILD],
             "rollback",
-            "Revert DATABASE_URL on Portal eu to its value in v2.30.4",
+            "Revert DATABASE_URL on Portal eu",
             "revert of DATABASE_URL on Portal eu",
         ),
         ([REVERT], "rollback", "Revert #42 on Portal eu", "revert of #42 on Portal eu"),
         ([CACHE, ENVIRONMENT_ROLLBACK], "rollback", "Roll back Portal eu to v2.30.4", "rollback of Portal eu"),
-        ([CACHE, WORKFLOW, FLAGS], "rollback", "Custom playbook on Portal eu", "Custom playbook on Portal eu"),
+        ([CACHE, WORKFLOW], "rollback", "Custom playbook on Portal eu", "Custom playbook on Portal eu"),
         ([CACHE], "rollback", "Clear the Portal eu cache", "cache purge on Portal eu"),
-        ([FLAGS], "rollback", "Turn off 2 flags on Portal eu", "turning off 2 flags on Portal eu"),
+        ([FLAGS], "rollback", "Turn off share-links and digests on Portal eu", "flag change on Portal eu"),
         (
             [make_action_step("set", "flags")],
             "rollback",
-            "Custom playbook on Portal eu",
-            "Custom playbook on Portal eu",
+            "Change feature flags on Portal eu",
+            "flag change on Portal eu",
         ),
     ],
 )
 def test_title_reflects_most_severe_effect(steps: Any, kind: str, title: str, short: str) -> None:
     target = {"reference": "dpl_1", "version": "v2.30.4", "commit": "4be02aa"}
-    plan = {"service": {"slug": "portal"}, "kind": kind, "target": target, "steps": steps}
+    plan = {"service": {"slug": "portal"}, "kind": kind, "target": target, "previous": None}
+    plan["steps"] = [{**step, "position": position} for position, step in enumerate(steps, start=1)]
+    plan["keeps_release"] = WORKFLOW in steps
     run_title = build_title(plan, "Custom playbook", MELBOURNE, "Portal eu")
     assert run_title.full == title
     assert run_title.short == short
 
 
 def test_long_title_is_shortened_before_the_environment() -> None:
-    plan = {"service": {"slug": "portal"}, "kind": "rollback", "target": {}, "steps": []}
+    plan = {"service": {"slug": "portal"}, "kind": "rollback", "target": {}, "previous": None, "steps": []}
     title = build_title(plan, "x" * 400, MELBOURNE, "Portal eu").full
     assert len(title) == 300
     assert title.endswith("x on Portal eu")

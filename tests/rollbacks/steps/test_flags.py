@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apps.providers.connections.credentials import read_credentials
-from apps.rollbacks.changes import Effect
+from apps.rollbacks.changes import Outcome
 from apps.rollbacks.engine import worker
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
@@ -68,7 +68,7 @@ def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) ->
     page_before = get_run_page(scenario, rollback)
     assert "v2.31.0 stays live" in page_before
     assert not names_target(scenario, rollback)
-    assert "Approve turning off 2 flags" in page_before
+    assert "Approve flag change" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
     finished_run = scenario.run(scenario.approve(rollback))
     page_after = get_run_page(scenario, finished_run)
@@ -137,7 +137,7 @@ def test_rejected_flag_does_not_hide_successful_change(scenario: Scenario) -> No
     assert f"for the request to turn {FLAGS[1]} off" in page
     assert f"{FLAGS[1]} was not changed" in page
     assert 'data-effect="partial"' in page
-    assert f'data-effect="{Effect.UNCHANGED}"' not in page
+    assert f'data-effect="{Outcome.UNCHANGED}"' not in page
 
 
 def test_compensation_restores_only_changed_flags(scenario: Scenario) -> None:

@@ -9,16 +9,32 @@ from django.conf import settings
 from pydantic import Field, JsonValue
 
 from apps.accounts.rest_api import Formerly, ResponseSchema
+from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.fallback_playbook import Fallback
 from apps.rollbacks.advice.reproposal import Reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.changes import Effect
+from apps.rollbacks.changes import Outcome
 from apps.rollbacks.interventions.failure_summary import FailureSummary, StopKind
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.progress.attempt_groups import AttemptGroup
 from apps.rollbacks.states import RollbackState
+
+
+class PlannedEffect(ResponseSchema):
+    """Something that a plan does."""
+
+    kind: EffectKind
+    summary: str
+
+
+class RollbackEffectResult(PlannedEffect):
+    """A planned effect and what the run was observed to have done about it."""
+
+    outcome: EffectOutcome
+    result: str = Field(description="The outcome in words, such as `Rolled back to v2.30.4`.")
 
 
 class RollbackChange(ResponseSchema):
@@ -26,7 +42,7 @@ class RollbackChange(ResponseSchema):
 
     position: int
     name: str
-    effect: Effect
+    effect: Outcome
     parts: list[str] = Field(description="The items that it changed, such as flags.")
 
 
@@ -120,7 +136,7 @@ class RollbackFailureSummary(ResponseSchema):
         options = list_options(rollback, summary.step, person=None) if needs_operator else []
         positions_by_effect = {
             effect.value: [change.position for change in summary.changes if change.effect == effect]
-            for effect in Effect
+            for effect in Outcome
         }
         return cls(
             kind=summary.kind,

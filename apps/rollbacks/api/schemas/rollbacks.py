@@ -20,8 +20,10 @@ from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.api.schemas.outcomes import (
+    PlannedEffect,
     RollbackActiveToggle,
     RollbackChange,
+    RollbackEffectResult,
     RollbackFailureSummary,
     RollbackFallback,
     RollbackReproposal,
@@ -41,7 +43,7 @@ from apps.rollbacks.api.schemas.steps import RollbackFollowUpStage, RollbackStep
 from apps.rollbacks.causes import Cause, find_run_cause
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.dependents import list_dependents
-from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
+from apps.rollbacks.effects import get_effects, get_planned_effects
 from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.next_actions import list_next_action_notes
@@ -54,6 +56,7 @@ from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.states import RollbackState
+from apps.rollbacks.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.verification.effectiveness import has_helped
 
 ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
@@ -128,7 +131,8 @@ class RollbackBase(AliasedSchema):
     service: str
     service_name: str = Field(description="The display name of the service whose slug is `service`.")
     environment: str
-    target: RollbackDeployment
+    target: RollbackDeployment = Field(description="Only a stand-in unless there is an effect of kind `release`.")
+    planned_effects: list[PlannedEffect] = Field(description="What the plan does, most serious first.")
     html_url: str
 
     @staticmethod
@@ -145,6 +149,7 @@ class RollbackBase(AliasedSchema):
             service_name=rollback.service.name,
             environment=rollback.environment.name,
             target=RollbackDeployment.model_validate(rollback.target),
+            planned_effects=[PlannedEffect.model_validate(effect) for effect in get_planned_effects(rollback)],
             html_url=settings.BASE_URL + rollback.get_absolute_url(),
         )
 
@@ -199,6 +204,7 @@ class RollbackResponse(RollbackBase):
     propose_again: RollbackReproposal | None
     fallback: Annotated[RollbackFallback | None, Formerly("go_on_with")]
     steps_by_outcome: Annotated[RollbackStepsByOutcome, Formerly("standing")]
+    effect_results: list[RollbackEffectResult] = Field(description="One for each of `planned_effects`.")
     changes: list[RollbackChange]
     compensated: list[int] = Field(description="The positions of the steps that were undone.")
     approvals: ApprovalStatus
@@ -258,7 +264,8 @@ class RollbackResponse(RollbackBase):
             ahead=RollbackAhead.find_for(rollback),  # the run that this one is queued behind
             propose_again=RollbackReproposal.from_reproposal(reproposal) if reproposal else None,
             fallback=RollbackFallback.from_fallback(fallback) if fallback else None,
-            steps_by_outcome=RollbackStepsByOutcome.model_validate(summarise_effects(steps)),
+            steps_by_outcome=RollbackStepsByOutcome.model_validate(summarise_outcomes(steps)),
+            effect_results=[RollbackEffectResult.model_validate(effect) for effect in get_effects(rollback, steps)],
             changes=[RollbackChange.model_validate(change) for change in get_changes(steps, plan)],
             compensated=[step.position for step in steps if step.compensated],
             approvals=ApprovalStatus.from_model(rollback.approval_request),

@@ -19,6 +19,7 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import may_be_default
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
@@ -77,7 +78,7 @@ class MemberForm(forms.Form):
         if playbook_option:
             self.selected_playbook, definition = playbook_option
             self.input_specs = definition.inputs
-            self.keeps_release = definition.keeps_release
+            self.keeps_release = not needs_target(definition, self.environment)
 
         self.values = {**self._get_defaults(), **values}
         if self.selected_target:  # the submitted value may be an alias, but the field's choices are primary keys

@@ -17,7 +17,7 @@ from apps.deployments.live_sources import SOURCE_REGISTRATION
 from apps.deployments.models import Environment
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
-from apps.rollbacks.changes import Effect, get_step_change, has_run
+from apps.rollbacks.changes import Outcome, get_step_change, has_run
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
@@ -120,8 +120,8 @@ class MemberProgress:
         for step, spec in zip(self.steps, self.plan["steps"], strict=True):
             if spec.get("serves_traffic") and has_run(step):
                 effect = get_step_change(step, spec).effect
-                is_verified = effect == Effect.CHANGED and step.is_done
-                may_have_changed = effect not in {Effect.UNCHANGED, Effect.UNDONE}
+                is_verified = effect == Outcome.CHANGED and step.is_done
+                may_have_changed = effect not in {Outcome.UNCHANGED, Outcome.UNDONE}
                 if may_have_changed and not is_verified:
                     return True
         return False

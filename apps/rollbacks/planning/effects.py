@@ -1,0 +1,234 @@
+"""Derives what a plan does from its steps. The result is not part of the plan, so it does not affect the hash."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import datetime, tzinfo
+
+from apps.approvals.rules.slots import join_names
+from apps.deployments.models import Environment
+from apps.deployments.versions import SHORT_COMMIT_LENGTH
+from apps.playbooks.definition.effects import (
+    Operation,
+    StepTraits,
+    classify_steps,
+    predict_operations,
+    refers_to_target,
+)
+from apps.playbooks.definition.playbook import Definition
+from apps.releases.tracking.host import get_hosting_connection
+from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
+from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
+from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
+
+Steps = Sequence[StepSpec]
+
+DISPLAYED_COMMIT_LENGTH = 12
+MAX_NAMED_ITEMS = 3
+FLAG_STATES = {True: "On", False: "Off"}
+STATE_KEYS = frozenset({"enabled", "on", "active", "value"})  # in a request's body, these are not the names of flags
+
+
+def switches_release(definition: Definition, environment: Environment) -> bool:
+    """Return whether the playbook can make a selected release live in this environment.
+
+    Where no host reports what is live, a manual step or a workflow is taken to be the switch.
+    """
+    if Operation.ROLL_BACK in predict_operations(definition):
+        return True
+    might_switch = Operation.ROLL_BACK in predict_operations(definition, assume_switch=True)
+    return might_switch and get_hosting_connection(environment) is None
+
+
+def needs_target(definition: Definition, environment: Environment) -> bool:
+    """Return whether a proposal selects a target. Otherwise the live release stands in for one."""
+    return not definition.keeps_release and (switches_release(definition, environment) or refers_to_target(definition))
+
+
+def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
+    """Return the plan's effects, with times in `zone`."""
+    steps_by_operation = _group_steps(plan)
+    effects = [_build_effect(operation, steps, plan, zone) for operation, steps in steps_by_operation.items()]
+    switch_steps = steps_by_operation.get(Operation.ROLL_BACK, [])
+    restoring = [step for step in switch_steps if step.get("parameters", {}).get(RESTORE_CONFIGURATION.name)]
+    if restoring and not plan.get("configuration_only"):
+        effects.append(Effect(Operation.REVERT_CONFIGURATION, "the configuration", _list_positions(restoring)))
+    return Effects(tuple(sorted(effects, key=lambda effect: list(Operation).index(effect.operation))))
+
+
+def list_switch_steps(plan: PlanDocument) -> list[StepSpec]:
+    """Return the steps that switch the release to the plan's target."""
+    return _group_steps(plan).get(Operation.ROLL_BACK, [])
+
+
+def get_traits(step: StepSpec, target: DeploymentRef | None = None) -> StepTraits:
+    return StepTraits(
+        is_manual=step["kind"] == "human",
+        role=step.get("role", ""),
+        action=step.get("action", ""),
+        risk=step.get("risk", "safe"),
+        serves_traffic=step.get("serves_traffic", False),
+        changes_release=step.get("changes_release", False),
+        names_target=target is not None and _mentions_target(step, target),
+        merges_revert="reverts" in step.get("parameters", {}),
+        restores=step.get("restores", False),
+        repairs_schema=step.get("repairs_schema", False),
+        is_temporary="turns_on" in step,
+        is_cleanup="turns_off" in step,
+    )
+
+
+def _get_target(plan: PlanDocument) -> DeploymentRef | None:
+    """Return the plan's target, or None if the live release only stands in for one."""
+    previous = plan["previous"]
+    return None if previous and previous["id"] == plan["target"]["id"] else plan["target"]
+
+
+def _group_steps(plan: PlanDocument) -> dict[Operation, list[StepSpec]]:
+    target = None if plan.get("keeps_release") else _get_target(plan)
+    traits = [get_traits(step, target) for step in plan["steps"]]
+    groups: dict[Operation, list[StepSpec]] = defaultdict(list)
+    for step, operation in zip(plan["steps"], classify_steps(traits, assume_switch=target is not None), strict=True):
+        if operation:
+            groups[operation].append(step)
+    return groups
+
+
+def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: tzinfo) -> Effect:
+    positions = _list_positions(steps)
+    parameters = steps[0].get("parameters", {})
+    match operation:
+        case Operation.ROLL_BACK:
+            return Effect(_get_switch_operation(steps, plan), plan["target"]["version"], positions)
+        case Operation.RESTORE_DATA:
+            return _build_restore(steps, zone)
+        case Operation.CHANGE_DATA:
+            return Effect(operation, steps[0]["name"], positions)
+        case Operation.REVERT_CONFIGURATION:
+            items = _list_variables(steps, _get_target(plan))
+            return Effect(operation, _name_items(items, "variables"), positions, items)
+        case Operation.RESET_BRANCH:
+            return Effect(operation, str(parameters["commit"])[:DISPLAYED_COMMIT_LENGTH], positions)
+        case Operation.REVERT_PULL_REQUEST:
+            return Effect(operation, _name_pull_request(steps[0]), positions)
+        case Operation.SHIP_BUILD:
+            return Effect(operation, _name_build(steps), positions)
+        case Operation.TURN_OFF_FLAGS | Operation.TURN_ON_FLAGS | Operation.CHANGE_FLAGS:
+            return _build_flag_change(operation, steps)
+    value = f"“{steps[0]['name']}”" if len(steps) == 1 else f"{len(steps)} steps"
+    return Effect(operation, value, positions, _list_step_items(steps))
+
+
+def _list_step_items(steps: Steps) -> tuple[EffectItem, ...]:
+    return tuple(EffectItem(f"Step {step['position']}", step["name"]) for step in steps)
+
+
+def _list_positions(steps: Steps) -> tuple[int, ...]:
+    return tuple(step["position"] for step in steps)
+
+
+def _name_items(items: Sequence[EffectItem], plural_noun: str) -> str:
+    names = list(dict.fromkeys(item.name for item in items))
+    return join_names(names, "and") if 0 < len(names) <= MAX_NAMED_ITEMS else f"{len(names)} {plural_noun}"
+
+
+def _get_switch_operation(steps: Steps, plan: PlanDocument) -> Operation:
+    if plan["kind"] == "forward":
+        return Operation.ROLL_FORWARD
+    if all(step.get("role") == "backend" for step in steps):  # the host keeps serving its own release
+        return Operation.ROLL_BACK_BACKEND
+    return Operation.ROLL_BACK_CONFIGURATION if plan.get("configuration_only") else Operation.ROLL_BACK
+
+
+def _build_restore(steps: Steps, zone: tzinfo) -> Effect:
+    """A restore loses the data after its restore point, so the provider's preview of the loss has that time."""
+    previews = [preview for step in steps for preview in step.get("airlock", {}).values()]
+    restore_points = [datetime.fromisoformat(preview["lost_from"]) for preview in previews if preview["lost_from"]]
+    restore_point = format_moment(min(restore_points), zone) if restore_points else ""
+    value = f"to {restore_point}" if restore_point else "from a backup"
+    items = (EffectItem("Restore point", restore_point or "Unknown"),)
+    return Effect(Operation.RESTORE_DATA, value, _list_positions(steps), items)
+
+
+def format_moment(moment: datetime, zone: tzinfo) -> str:
+    """Format a time with its zone: "1 Mar 2026, 09:00 AEDT"."""
+    local_time = moment.astimezone(zone)
+    zone_name = f"{local_time:%Z}"
+    if not zone_name or zone_name.startswith(("+", "-")):  # a zone without an abbreviation is an offset
+        zone_name = f"UTC{zone_name}"
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {zone_name}"
+
+
+def _list_variables(steps: Steps, target: DeploymentRef | None) -> tuple[EffectItem, ...]:
+    """Name each variable and where its value comes from. Values can be secrets, so a plan never has them."""
+    items = []
+    for step in steps:
+        parameters = step["parameters"]
+        if name := parameters.get("variable") or parameters.get("configuration"):
+            source = f"Its value in {target['version']}" if target and _mentions_target(step, target) else ""
+            is_selected = parameters.get("deployment") or parameters.get("version") or parameters.get("copy")
+            items.append(EffectItem(str(name), source or ("An earlier value" if is_selected else "Its previous value")))
+    return tuple(items)
+
+
+def _name_pull_request(step: StepSpec) -> str:
+    """The parameter may be a URL, in which the last number identifies the pull request."""
+    reference = str(step["parameters"].get("reverts") or step["parameters"].get("pull_request"))
+    numbers = re.findall(r"\d+", reference)
+    return f"#{numbers[-1] if numbers else reference}"
+
+
+def _name_build(steps: Steps) -> str:
+    for step in steps:
+        if branch := step["parameters"].get("branch"):
+            return str(branch)
+        if step["parameters"].get("pull_request"):
+            return _name_pull_request(step)
+    return "a new build"
+
+
+def _build_flag_change(operation: Operation, steps: Steps) -> Effect:
+    if operation == Operation.CHANGE_FLAGS:
+        flags_by_step = [_read_flags(step) for step in steps]
+        items = tuple(item for flags in flags_by_step for item in flags)
+        if not all(flags_by_step):
+            return Effect(operation, "feature flags", _list_positions(steps), _list_step_items(steps))
+        states = {item.value for item in items}
+        if len(states) == 1:
+            operation = Operation.TURN_ON_FLAGS if states == {FLAG_STATES[True]} else Operation.TURN_OFF_FLAGS
+    else:
+        state = FLAG_STATES[operation == Operation.TURN_ON_FLAGS]
+        items = tuple(EffectItem(flag, state) for step in steps for flag in step["parts"])
+    return Effect(operation, _name_items(items, "flags"), _list_positions(steps), items)
+
+
+def _read_flags(step: StepSpec) -> list[EffectItem]:
+    """Return the flags in the body of a generic request, or nothing unless it only turns named flags on or off."""
+    body = step["parameters"].get("json")
+    if not isinstance(body, Mapping) or not STATE_KEYS.isdisjoint(body):
+        return []
+    flags = []
+    for name, setting in body.items():
+        is_enabled = setting["enabled"] if isinstance(setting, Mapping) and set(setting) == {"enabled"} else setting
+        if not isinstance(is_enabled, bool):
+            return []
+        flags.append(EffectItem(name, FLAG_STATES[is_enabled]))
+    return flags
+
+
+def _mentions_target(step: StepSpec, target: DeploymentRef) -> bool:
+    """Return True if the step refers to the target by reference, version or commit."""
+    step_text = json.dumps([step.get("parameters"), step.get("instructions")], ensure_ascii=False)
+    for identifier in (target["reference"], target["version"], target["commit"]):
+        # Match only the whole identifier, so that "v1.2" is not found in "v1.2.3" or "v1.2-rc".
+        if identifier and re.search(rf"(?<![\w.-]){re.escape(identifier)}(?![\w-]|\.\d)", step_text):
+            return True
+
+    # The step may abbreviate the commit hash differently, so also match any hash with the same first characters.
+    short_commit = target["commit"][:SHORT_COMMIT_LENGTH].lower()
+    if len(short_commit) != SHORT_COMMIT_LENGTH:  # the target's commit is missing or too short
+        return False
+    return re.search(rf"\b{re.escape(short_commit)}[0-9a-f]*\b", step_text.lower()) is not None
