@@ -23,8 +23,11 @@ from apps.incidents.page.situation import get_recovered_at, get_recovery_deadlin
 from apps.incidents.states import IncidentState
 from apps.incidents.suspects import Suspect
 from apps.rollbacks import incident_progress
+from apps.rollbacks.advice.remedies import Remedy, list_remedies
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
@@ -106,12 +109,19 @@ class Situation:
 
     @property
     def completed_run(self) -> Rollback | None:
-        """The latest successful rollback of the primary environment."""
+        """The latest successful run in the primary environment."""
         for run in self.runs:
-            is_completed = run.kind == "rollback" and run.state == RollbackState.SUCCEEDED
-            if is_completed and run.environment_id == self.incident.environment_id:
+            if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
                 return run
         return None
+
+    @cached_property
+    def completed_effects(self) -> Effects:
+        return get_effects(self.completed_run) if self.completed_run else Effects()
+
+    @cached_property
+    def remedies(self) -> list[Remedy]:
+        return list_remedies(self.incident, self.person)
 
     @cached_property
     def unfinished_runs(self) -> list[Rollback]:

@@ -177,11 +177,14 @@ def _classify(step: StepTraits) -> Operation | None:
     return Operation.CHANGE_FLAGS if step.role == "flags" else Operation.RUN_STEPS
 
 
-def predict_operations(definition: Definition, *, assume_switch: bool = False) -> set[Operation]:
-    """Return what the playbook's steps can do with any installed provider, whatever their conditions."""
+def predict_step_operations(definition: Definition, *, assume_switch: bool = False) -> list[Operation | None]:
+    """Return what each of the playbook's steps can do with any installed provider, whatever its conditions."""
     steps = [_get_traits(step, definition) for step in definition.steps]
-    operations = classify_steps(steps, assume_switch=assume_switch and not definition.keeps_release)
-    return {operation for operation in operations if operation}
+    return classify_steps(steps, assume_switch=assume_switch and not definition.keeps_release)
+
+
+def predict_operations(definition: Definition, *, assume_switch: bool = False) -> set[Operation]:
+    return {operation for operation in predict_step_operations(definition, assume_switch=assume_switch) if operation}
 
 
 def predict_kinds(definition: Definition) -> list[EffectKind]:

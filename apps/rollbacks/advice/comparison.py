@@ -42,21 +42,18 @@ def list_alternatives(
     snapshot: ChartData,
     duration: timedelta,
     healthy_at: datetime | None,
-    *,
-    changes_release: bool,
 ) -> list[Alternative]:
     """Return the options that approvers can compare with this plan, the plan itself first. One query.
 
     `snapshot` has the current error rate. `duration` and `healthy_at` are the plan's expected run time and recovery
-    time, and `changes_release` is True if it makes its target live.
+    time. The plan must switch the release.
     """
     if rollback.kind != "rollback" or rollback.approved_at is not None:
         return []  # only a rollback that still awaits approval is compared
-    alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at, changes_release=changes_release)]
+    alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at)]
     if flags_only := _describe_flags_only(plan):
         alternatives.append(flags_only)
-    older_target = _find_older_target(rollback) if changes_release else None
-    if older_target:
+    if older_target := _find_older_target(rollback):
         alternatives.append(_describe_older_target(rollback, older_target, plan, duration))
     return [*alternatives, _describe_roll_forward(rollback, snapshot), _describe_no_action(snapshot)]
 
@@ -66,13 +63,11 @@ def _describe_current_plan(
     plan: PlanDocument,
     duration: timedelta,
     healthy_at: datetime | None,
-    *,
-    changes_release: bool,
 ) -> Alternative:
     return Alternative(
         name=build_run_title(rollback, plan).full,
         data_loss=_format_losses(plan),
-        undo=_format_undo(rollback, plan) if changes_release else "Varies by step",
+        undo=_format_undo(rollback, plan),
         remaining_impact="Current impact continues until the run ends",
         recovery_note=UNKNOWN_LABEL,
         healthy_at=healthy_at,

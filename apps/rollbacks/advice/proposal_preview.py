@@ -13,6 +13,7 @@ from functools import cached_property
 from django.db import connection, connections
 
 from apps.accounts.models import Person
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.requests.lifecycle import hash_content
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -27,7 +28,8 @@ from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.approval_rules import predict_start_policy
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, to_canonical_json
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effect_types import Effects
+from apps.rollbacks.planning.effects import derive_effects, needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 from apps.rollbacks.planning.read_policy import (
@@ -90,6 +92,11 @@ class ProposalPreview:
     @cached_property
     def plan(self) -> PlanDocument | None:
         return parse_plan(self.draft.canonical) if self.draft else None
+
+    @cached_property
+    def effects(self) -> Effects:
+        zone = get_organisation_time_zone(self.requester.organisation)
+        return derive_effects(self.plan, zone) if self.plan else Effects()
 
     @cached_property
     def policy(self) -> PolicyDecision:

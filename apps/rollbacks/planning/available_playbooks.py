@@ -135,9 +135,10 @@ def list_unavailable(incident: Incident, kind: str) -> list[tuple[str, str]]:
 
 
 def list_with_missing_roles(incident: Incident, kind: str) -> list[tuple[Playbook, Definition, list[str]]]:
-    """Return the published playbooks of this kind, each with the connection roles that the environment lacks."""
+    """Return the published playbooks of this kind, or of any, each with the connection roles that are missing."""
     environment = incident.environment
-    playbooks = with_definitions(get_available(incident.organisation_id).filter(kind=kind))
+    published = get_available(incident.organisation_id)
+    playbooks = with_definitions(published.filter(kind=kind) if kind else published)
     candidates = []
     for playbook, definition in playbooks:
         if not can_run_in(definition, environment.kind):

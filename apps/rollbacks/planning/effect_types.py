@@ -98,6 +98,13 @@ WORDING = {
     ),
     Operation.MAINTENANCE: Wording("Take the service offline", "Took the service offline"),
 }
+LABELS = {
+    Operation.RESTORE_DATA: "Restore point",
+    Operation.ROLL_BACK_BACKEND: "Backend release",
+    Operation.RUN_STEPS: "Steps",
+    Operation.CLEAR_CACHE: "Cache",
+    Operation.MAINTENANCE: "Downtime",
+}
 
 
 class EffectItem(NamedTuple):
@@ -120,6 +127,11 @@ class Effect:
     @property
     def kind(self) -> EffectKind:
         return self.operation.kind
+
+    @property
+    def label(self) -> str:
+        """The heading above the effect's details."""
+        return LABELS.get(self.operation) or str(self.kind.label)
 
     @property
     def summary(self) -> str:

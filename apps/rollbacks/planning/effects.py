@@ -118,6 +118,8 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
             return Effect(operation, _name_build(steps), positions)
         case Operation.TURN_OFF_FLAGS | Operation.TURN_ON_FLAGS | Operation.CHANGE_FLAGS:
             return _build_flag_change(operation, steps)
+        case Operation.RESUME_GITOPS | Operation.CLEAR_CACHE | Operation.MAINTENANCE:
+            return Effect(operation, "", positions)
     value = f"“{steps[0]['name']}”" if len(steps) == 1 else f"{len(steps)} steps"
     return Effect(operation, value, positions, _list_step_items(steps))
 

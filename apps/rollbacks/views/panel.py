@@ -26,6 +26,9 @@ from apps.deployments.live_sources import list_crashing_processes
 from apps.health.readings import Readings, get_readings
 from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.incidents.permissions import may_resolve
+from apps.incidents.scope import focus_on
+from apps.playbooks.definition.effects import EffectKind
+from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback
@@ -170,14 +173,22 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_failing = status["is_failing"] or is_crashing
     is_healthy = status["error_percent"] is not None and not is_failing and not has_failed_checks
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
+    is_switch = status["effects"].release is not None
     can_open_incident = bool(status["incident_url"])
     return {
         "needs_verification": not is_healthy,
         "is_crashing": is_crashing,
-        "is_healthy_on_target": is_healthy and is_target_live,
+        "is_healthy_on_target": is_healthy and is_switch and is_target_live,
+        "is_healthy_after_change": is_healthy and not is_switch,
+        "hotfix": _find_hotfix(rollback, person) if can_open_incident and status["pin"] else None,
         "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
         "can_resolve": can_open_incident and not is_failing and may_resolve(person, rollback.incident),
     }
+
+
+def _find_hotfix(rollback: Rollback, person: Person) -> Remedy | None:
+    remedies = list_remedies(focus_on(rollback.incident, rollback.environment), person)
+    return next((remedy for remedy in remedies if remedy.kind == EffectKind.BUILD), None)
 
 
 def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]:

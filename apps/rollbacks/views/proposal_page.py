@@ -25,6 +25,7 @@ from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks import upkeep
+from apps.playbooks.definition.effects import EffectKind, Operation, predict_operations
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
@@ -47,7 +48,7 @@ from apps.rollbacks.planning.available_playbooks import (
     list_available,
     list_unavailable,
 )
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effects import needs_target, switches_release
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
@@ -62,6 +63,19 @@ from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import build_summary_context
+
+# By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
+HEADINGS = {
+    Operation.RESTORE_DATA: "Restore {environment} data",
+    Operation.CHANGE_DATA: "Change {environment} data",
+    Operation.REVERT_CONFIGURATION: "Revert the configuration of {environment}",
+    Operation.RESUME_GITOPS: "Hand control of {environment} back to Git",
+    Operation.REVERT_PULL_REQUEST: "Revert a pull request on {environment}",
+    Operation.SHIP_BUILD: "Ship a hotfix to {environment}",
+    Operation.TURN_OFF_FLAGS: "Turn off a feature on {environment}",
+    Operation.TURN_ON_FLAGS: "Turn on a feature on {environment}",
+    Operation.CHANGE_FLAGS: "Change feature flags on {environment}",
+}
 
 
 @dataclass(frozen=True)
@@ -94,6 +108,10 @@ class ProposalPage:
         """A copy of the incident whose `environment` is the selected one."""
         return scope.focus_on(self.submission.incident, self.environment)
 
+    @property
+    def _switch_heading(self) -> str:
+        return f"Roll {'forward' if self.kind == 'forward' else 'back'} {self.environment}"
+
     def render(self, preview: ProposalPreview | None = None, *, error: str = "") -> HttpResponse:
         """Render the form. Pass `preview` if the selection has already been planned."""
         context = {
@@ -101,6 +119,7 @@ class ProposalPage:
             "incident": self.submission.incident,
             "environment": self.environment,
             "kind": self.kind,
+            "heading": self._switch_heading,
             "error": error,
             "selected_playbook": self.selected,
             "playbook_form": self.playbook_form,
@@ -159,6 +178,7 @@ class ProposalPage:
         return {
             **build_summary_context(self.submission, [preview]),
             **self._build_changes_context(preview),
+            **self._build_effects_context(preview, filter_steps(definition, facts), schema_verdict),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": options,
@@ -168,7 +188,6 @@ class ProposalPage:
             "unstored_target": next((release for release in unstored_releases if release.reference == target_id), None),
             "no_target_reason": candidates.explain_no_target(option.target for option in options),
             "reason": self.form.get_text("reason"),
-            "schema_verdict": schema_verdict,
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
             "steps": preview_steps(definition, facts),
@@ -178,6 +197,30 @@ class ProposalPage:
             "reservations": _list_conflicting_reservations(definition, incident, self.request),
             "dry_run_url": self._get_dry_run_url(preview),
         }
+
+    def _build_effects_context(
+        self, preview: ProposalPreview, applicable: Definition, schema_verdict: SchemaVerdict | None
+    ) -> dict[str, object]:
+        """Return what the applicable steps do. What concerns the target is shown only if they switch to it."""
+        is_switch = switches_release(applicable, self.environment)
+        operations = {effect.operation for effect in preview.effects} or predict_operations(applicable)
+        primary = min(operations, key=list(Operation).index, default=Operation.RUN_STEPS)
+        heading = HEADINGS.get(primary, "{playbook} on {environment}")
+        heading = heading.format(playbook=applicable.name, environment=self.environment)
+        is_named_after_switch = is_switch and primary.kind != EffectKind.DATA
+        others = [effect for effect in preview.effects.main if effect.kind != EffectKind.RELEASE]
+        context: dict[str, object] = {
+            "heading": self._switch_heading if is_named_after_switch else heading,
+            # The playbook's conditions may need a target even if these steps do not.
+            "shows_target": is_switch
+            or (preview.target is None and needs_target(preview.definition, self.environment)),
+            "effect_cards": [] if is_named_after_switch else others,
+            "other_effects": others if is_named_after_switch else [],
+            "schema_verdict": schema_verdict if is_switch else None,
+        }
+        if not is_switch:
+            context |= {"also_running": [], "contrary_suggestion": None}
+        return context
 
     def _build_changes_context(self, preview: ProposalPreview) -> dict[str, object]:
         """Return what changed before the incident, and whether the selected rollback is at odds with that."""

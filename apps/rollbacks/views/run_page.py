@@ -30,14 +30,14 @@ from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
-from apps.rollbacks.effects import makes_target_live
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import formatting, schema_compatibility
-from apps.rollbacks.planning.effects import get_traits
+from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
@@ -123,14 +123,9 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     step_rows = []
     if rollback.approved_at:
         step_rows = build_step_rows(rollback, run.steps, run.plan, role_labels, load_step_jobs(run.plan, run.steps))
-    alternatives = list_alternatives(
-        rollback,
-        run.plan,
-        chart,
-        status["estimated_duration"],
-        status["healthy_at"],
-        changes_release=status["changes_release"],
-    )
+    alternatives = []
+    if status["effects"].release:
+        alternatives = list_alternatives(rollback, run.plan, chart, status["estimated_duration"], status["healthy_at"])
     return {
         **status,
         "chart": _zoom_to_run(chart, rollback),
@@ -141,7 +136,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in run.plan["steps"]],
         "plan_stages": formatting.build_stage_rows(run.plan),
-        "schema_verdict": schema_compatibility.get_plan_verdict(run.plan),
+        "schema_verdict": schema_compatibility.get_plan_verdict(run.plan) if status["effects"].release else None,
         "exit_options": formatting.list_exit_options(run.plan),
         "alternatives": alternatives,
         **_build_rto_context(rollback),
@@ -156,9 +151,6 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
     recovery_at = estimate_recovery_at(rollback, run.steps, now, blocker=blockers.reason)
     reproposal = find_reproposal(rollback, run.plan)
     incident_label = get_label(rollback.incident, visibility)
-    changes_release = makes_target_live(rollback)
-    # With a build or a manual step the result is unknown, so both `changes_release` and `keeps_release` can be False.
-    may_replace_release = changes_release or any(get_traits(spec).may_deploy for spec in run.plan["steps"])
     is_finished = rollback.state in FINAL_STATES
     phase_context = (
         _build_progress_context(run, blockers.reason) if rollback.approved_at else _build_review_context(run)
@@ -174,8 +166,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "before_start": rollback.approved_at is None,
         "is_active": rollback.state in ACTIVE_STATES,
         "is_finished": is_finished,
-        "changes_release": changes_release,
-        "keeps_release": not may_replace_release,
+        "effects": get_effects(rollback, run.steps),
         "error_percent": None if readings.stale else readings.error_percent,
         "is_failing": exceeds_threshold(readings, rollback.environment.error_limit_percent),
         "estimated_duration": estimate_duration(run.steps),
@@ -273,7 +264,7 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     faulty_target_message = describe_new_verdict(rollback) if is_pending else ""
     previews = formatting.list_destructive_previews(run.plan)
     # Show since when data would be lost, unless the preview of a destructive step already does.
-    has_loss_window = bool(run.plan["losses"]) and not previews
+    has_loss_window = bool(run.plan["losses"] and list_switch_steps(run.plan)) and not previews
     return {
         "approval_card": _load_card(rollback),
         "database": formatting.describe_database_impact(run.plan),

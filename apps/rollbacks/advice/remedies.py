@@ -1,0 +1,78 @@
+"""The ways to recover other than rolling back the release, which an incident offers where a playbook applies."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.incidents.models import Incident
+from apps.playbooks.definition.effects import EffectKind, Operation, predict_kinds, predict_step_operations
+from apps.playbooks.definition.playbook import Definition, Step
+from apps.playbooks.library import preference_key
+from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.available_playbooks import list_with_missing_roles
+
+
+class RemedyType(NamedTuple):
+    """A playbook offers the remedy if it has one of these operations, and no effect of a more serious kind."""
+
+    kind: EffectKind
+    operations: frozenset[Operation]
+    label: str
+    icon: str
+
+
+class Remedy(NamedTuple):
+    """A link to the proposal form with a playbook selected."""
+
+    kind: EffectKind
+    label: str
+    icon: str
+    url: str
+
+
+REMEDY_TYPES = (
+    RemedyType(
+        EffectKind.FLAGS, frozenset({Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS}), "Turn off a feature", "flag"
+    ),
+    RemedyType(EffectKind.DATA, frozenset({Operation.RESTORE_DATA}), "Restore data", "database"),
+    RemedyType(EffectKind.BUILD, frozenset({Operation.SHIP_BUILD}), "Ship a hotfix", "rocket"),
+)
+
+
+def list_remedies(incident: Incident, person: Person | None) -> list[Remedy]:
+    """Return those that the person may propose in the incident's environment. After it is resolved, only a hotfix."""
+    if incident.environment.archived_at or (person and not may_propose(person, incident.environment)):
+        return []
+    definitions = [
+        definition
+        for _, definition, missing_roles in list_with_missing_roles(incident, "forward" if incident.resolved_at else "")
+        if not missing_roles and definition.fits.includes_service(incident.service.known_slugs)
+    ]
+    definitions.sort(key=preference_key)
+    remedies = (_find_remedy(remedy_type, definitions, incident) for remedy_type in REMEDY_TYPES)
+    return [remedy for remedy in remedies if remedy]
+
+
+def _find_remedy(remedy_type: RemedyType, definitions: list[Definition], incident: Incident) -> Remedy | None:
+    for definition in definitions:
+        if predict_kinds(definition)[:1] != [remedy_type.kind]:
+            continue
+        for step, operation in zip(definition.steps, predict_step_operations(definition), strict=True):
+            if operation in remedy_type.operations:
+                url = _build_url(incident, definition, step)
+                return Remedy(remedy_type.kind, remedy_type.label, remedy_type.icon, url)
+    return None
+
+
+def _build_url(incident: Incident, definition: Definition, step: Step) -> str:
+    """Preselect the inputs that the step requires, such as a playbook's choice of method."""
+    query = {"incident": str(incident.pk), "kind": str(definition.kind), "playbook": definition.slug}
+    query["environment"] = str(incident.environment_id)
+    for condition in step.only_if:
+        namespace, _, name = condition.qualified_fact.partition(".")
+        if namespace == "inputs" and condition.value and not condition.negated:
+            query[f"input-{name}"] = condition.value
+    return reverse("rollbacks:new", query=query)
