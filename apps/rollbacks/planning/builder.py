@@ -14,6 +14,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
 from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
 from apps.core.exceptions import ApplicationError
@@ -32,7 +33,7 @@ from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelect
 from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
-from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.formatting import list_step_losses, localise_loss_previews
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.loss_order import sort_plan_losses
 from apps.rollbacks.planning.next_actions import list_next_action_warnings
@@ -160,6 +161,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     add_identity_parameters(provider_reads, (proposal_input.previous, proposal_input.target))
 
     findings = _check_providers(proposal_input, steps, provider_reads, check_preconditions=check_preconditions)
+    localise_loss_previews(steps, get_organisation_time_zone(proposal_input.requester.organisation))
     repair_step.describe_repair_step(steps, schema_verdict)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)

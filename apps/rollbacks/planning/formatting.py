@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 
 from apps.approvals.rules.slots import format_approvers
@@ -13,9 +14,11 @@ from apps.playbooks.definition.effects import DATA_ROLES
 from apps.playbooks.printing.elements import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
-from apps.rollbacks.planning.effects import get_traits, list_switch_steps
+from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, StepSpec
 from rollback_portal.sdk.durations import format_duration
+
+UTC_TIME_RE = re.compile(r"(\d{4}-[01]\d-[0-3]\d [0-2]\d:[0-5]\d(?::[0-5]\d)?) UTC")
 
 
 @dataclass(frozen=True)
@@ -235,8 +238,6 @@ def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
             "position": spec["position"],
             "name": f"{spec['name']}, {part}" if part else spec["name"],
             "by": get_executor_name(spec),
-            "from": _format_timestamp(preview["lost_from"]),
-            "until": _format_timestamp(preview["lost_until"]),
             "window": _get_loss_window_seconds(preview),
             "interruptible": spec["interruptible"],
             "support": registry.get_provider(spec["provider"]).support,
@@ -246,8 +247,17 @@ def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
     ]
 
 
-def _format_timestamp(iso_timestamp: str | None) -> str:
-    return f"{datetime.fromisoformat(iso_timestamp):%d %b %Y, %H:%M:%S} UTC" if iso_timestamp else ""
+def localise_loss_previews(steps: Iterable[StepSpec], zone: tzinfo) -> None:
+    """Rewrite the UTC times in the providers' descriptions of data loss in `zone`, in which the title has them."""
+    if not datetime.now(zone).utcoffset():
+        return
+
+    def localise(match: re.Match[str]) -> str:
+        return format_moment(datetime.fromisoformat(match[1]).replace(tzinfo=UTC), zone)
+
+    for step in steps:
+        for preview in step.get("airlock", {}).values():
+            preview["loses"] = UTC_TIME_RE.sub(localise, preview["loses"])
 
 
 def _get_loss_window_seconds(preview: PreviewSpec) -> float | None:
