@@ -99,6 +99,7 @@ nav:
           - how-to/affected-environments.md
           - how-to/roll-back-a-migration.md
           - how-to/roll-back.md
+          - how-to/other-fixes.md
           - how-to/coordinated-rollback.md
           - how-to/hand-control-back-to-git.md
           - how-to/stopped-rollback.md
@@ -118,6 +119,7 @@ nav:
       - Playbooks:
           - reference/playbooks.md
           - reference/playbook-steps.md
+          - reference/effects.md
           - reference/playbook-triggers.md
           - reference/playbook-linter.md
           - reference/playbook-example.md

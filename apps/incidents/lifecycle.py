@@ -301,6 +301,17 @@ def start_monitoring(incident: Incident, *, by: Person | System = SYSTEM) -> Inc
 
 
 @transaction.atomic
+def monitor_fix(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
+    """Move the incident to MONITORING after a roll-forward succeeded, unless a rollback has already moved it on."""
+    incident = scope.lock(incident)
+    if incident.state not in {IncidentState.INVESTIGATING, IncidentState.IDENTIFIED}:
+        return incident
+    transition(incident, IncidentState.ROLLING_BACK)  # the only state from which it can reach MONITORING
+    incident.save(update_fields=["state"])
+    return start_monitoring(incident, by=by)
+
+
+@transaction.atomic
 def resolve(
     incident: Incident, *, by: Actor, note: str = "", anyway: bool = False, resolved_at: datetime | None = None
 ) -> Incident:

@@ -36,7 +36,7 @@ def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback 
         succeeded_for_duplicate = is_from_duplicate and run.group_or_self.state == RollbackState.SUCCEEDED
         if succeeded_for_duplicate and not is_mitigated:
             continue  # showing it would wrongly suggest that this incident has recovered
-        if run.kind == "rollback":  # as opposed to a roll-forward
+        if run.kind == "rollback" or run.approved_at:  # a roll-forward that never started says nothing about recovery
             return run
     return None
 

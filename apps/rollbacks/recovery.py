@@ -16,8 +16,12 @@ APPLIED_STATES = frozenset({RollbackState.SUCCEEDED, RollbackState.SUPERSEDED})
 
 def end_after_run(run: Rollback, *, reason: str = "", by: Person | System = SYSTEM) -> None:
     """Update the incident after a run has ended. A member of a group leaves that to its group."""
-    if run.kind == "rollback" and run.group_id is None:
+    if run.group_id:
+        return
+    if run.kind == "rollback":
         _update_incident(run.incident, run.state, reason, by, ended_run=run)
+    elif run.state in APPLIED_STATES:
+        incidents.monitor_fix(run.incident, by=by)
 
 
 def end_after_group(group: RollbackGroup) -> None:

@@ -8,6 +8,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 
+from django.template.defaultfilters import pluralize
+
 from apps.approvals.rules.slots import join_names
 from apps.deployments.models import Environment
 from apps.deployments.versions import SHORT_COMMIT_LENGTH
@@ -120,7 +122,10 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
             return _build_flag_change(operation, steps)
         case Operation.RESUME_GITOPS | Operation.CLEAR_CACHE | Operation.MAINTENANCE:
             return Effect(operation, "", positions)
-    value = f"“{steps[0]['name']}”" if len(steps) == 1 else f"{len(steps)} steps"
+    names = [f"“{step['name']}”" for step in steps]
+    value = f"{len(steps)} steps"
+    if len(steps) <= MAX_NAMED_ITEMS:
+        value = f"the step{pluralize(steps)} {join_names(names, 'and')}"
     return Effect(operation, value, positions, _list_step_items(steps))
 
 

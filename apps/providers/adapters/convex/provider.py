@@ -284,9 +284,7 @@ class Convex(Provider):
             )
         except snapshot_import.ImportAbortedError as error:
             refusals = [error.outcome.message]
-        backup_text = (
-            "A snapshot taken by an earlier export_snapshot step in this run. The import does not start without one."
-        )
+        backup_text = "A snapshot that an earlier step of this run exports. The import does not start without one."
         loss_text = f"All data written to Convex since {created_at:%Y-%m-%d %H:%M} UTC, in every table in the snapshot."
         return DestructivePreview(
             loss_text, backup_text, lost_from=created_at, lost_until=datetime.now(UTC), refusals=refusals
