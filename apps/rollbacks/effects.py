@@ -9,10 +9,12 @@ from django.db.models import Prefetch, prefetch_related_objects
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.versions import SHORT_COMMIT_LENGTH
 from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.host import get_hosting_connection
 from apps.rollbacks.changes import Outcome, get_step_change, is_marked_done
+from apps.rollbacks.commits.builds import find_build, is_built_by
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import derive_effects, list_switch_steps
@@ -20,6 +22,8 @@ from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, StepState
 from apps.rollbacks.stored_types import StoredEffect
 from apps.timeline.audit.batch import update
+
+DEPLOYING_OPERATIONS = (Operation.SHIP_BUILD, Operation.REVERT_PULL_REQUEST)
 
 
 def get_planned_effects(run: Rollback) -> Effects:
@@ -40,7 +44,8 @@ def get_effects(run: Rollback, steps: Sequence[Step] | None = None) -> Effects:
     if steps is None and run.approved_at:
         steps = getattr(run, "effect_steps", None) or list(run.steps.prefetch_related("attempts"))
     plan = load_plan(run)
-    return Effects(tuple(replace(effect, outcome=_observe(run, effect, plan, steps or ())) for effect in effects))
+    observed = (replace(effect, outcome=_observe(run, effect, plan, steps or ())) for effect in effects)
+    return Effects(tuple(_confirm_build(run, effect, steps or ()) for effect in observed))
 
 
 def prefetch_effects(runs: Iterable[Rollback]) -> None:
@@ -105,6 +110,26 @@ def _confirm_switch(run: Rollback, effect: Effect) -> Effect:
     has_target_code = ReleaseIdentity.load(run.target).build_same_code_filter()
     is_confirmed = live.filter(has_target_code).exclude(pk=run.previous_id).exists()
     return replace(effect, outcome=EffectOutcome.DONE) if is_confirmed else effect
+
+
+def _confirm_build(run: Rollback, effect: Effect, steps: Sequence[Step]) -> Effect:
+    """Name the commit that a build or a merge made live. If nobody observed it live, the effect is unverified."""
+    if effect.operation not in DEPLOYING_OPERATIONS or not effect.is_complete:
+        return effect
+    build = find_build(steps)
+    if build and build["is_live"]:
+        commit = build["commit"]
+    else:  # polling may have found the deployment of a merge, or of a promotion that was marked as done
+        served = Deployment.objects.filter(environment_id=run.environment_id, served_at__gte=run.approved_at)
+        identities = map(ReleaseIdentity.from_deployment, served)
+        built = next((identity for identity in identities if is_built_by(steps, identity)), None)
+        if built is None:
+            return replace(effect, outcome=EffectOutcome.UNVERIFIED)
+        commit = built.commit
+    short_commit = commit[:SHORT_COMMIT_LENGTH]
+    value = f"{effect.value} ({short_commit})" if commit else effect.value
+    items = (EffectItem("Commit", short_commit or "Unknown"),)
+    return replace(effect, value=value, items=items, outcome=EffectOutcome.DONE)
 
 
 def _serialize(effect: Effect) -> StoredEffect:

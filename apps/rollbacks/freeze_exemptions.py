@@ -11,10 +11,12 @@ from django.db.models import Q
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition.effects import EffectKind
 from apps.releases.gate.lookup import is_release
 from apps.releases.gate.promotion import has_served
 from apps.releases.identity.names import ReleaseName
 from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
@@ -29,7 +31,7 @@ def is_exempt(environment: Environment, name: ReleaseName, frozen_since: datetim
     """
     for run in _list_deploying_runs(environment):
         # The run restores this release. Without a second approver, it must have been live before the freeze.
-        is_target = is_release(run.target, name.text, name.commit)
+        is_target = is_release(run.target, name.text, name.commit) and _deploys_target(run)
         if is_target and (_has_second_approver(run) or _served_before(run.target, frozen_since)):
             return True
         # The run merged this commit. Without a second approver, the run must have reverted code.
@@ -51,6 +53,11 @@ def _list_deploying_runs(environment: Environment) -> list[Rollback]:
     runs = runs.filter(in_progress | ended_recently)
     runs = runs.select_related("target__environment", "approval_request", "plan")
     return [run for run in runs if run.state in EXCLUSIVE_STATES or may_have_built(run)]
+
+
+def _deploys_target(run: Rollback) -> bool:
+    """Return False if the live release only stands in for a target, and no step rebuilds it either."""
+    return run.target_id != run.previous_id or get_planned_effects(run).find(EffectKind.CONFIGURATION) is not None
 
 
 def _has_second_approver(run: Rollback) -> bool:

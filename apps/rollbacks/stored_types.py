@@ -88,11 +88,23 @@ class ReleaseBaseline(TypedDict):
     release: str  # version
 
 
+class StoredBuild(TypedDict):
+    """A build that a step created, promoted or found to be live."""
+
+    reference: str
+    commit: str
+    url: str
+    is_live: bool
+
+
 class StepBaseline(TypedDict, total=False):
     """What a step found before it changed or compared anything, and the results that are read later."""
 
     already: list[str]  # the parts that were already in the desired state
     merge_commit: str  # set once a merge is verified
+    build: StoredBuild
+    workflow_url: str  # of a CI run that succeeded
+    workflow_commit: str
 
     # Row count checks
     before: dict[str, int]  # the counts just before the run

@@ -32,6 +32,7 @@ from rollback_portal.sdk.declarations import (
     validate_parameters,
 )
 from rollback_portal.sdk.results import (
+    Build,
     CheckResult,
     DestructivePreview,
     ErrorCategory,
@@ -53,6 +54,7 @@ __all__ = [
     "Action",
     "ActionCall",
     "AttemptContext",
+    "Build",
     "CallProgress",
     "Check",
     "CheckResult",

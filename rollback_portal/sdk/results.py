@@ -128,13 +128,29 @@ class VerificationStatus(StrEnum):
     VIOLATED = "violated"
 
 
+@dataclass(frozen=True)
+class Build:
+    """A finished build that a call created or found. `reference` is the ID of its deployment at the host.
+
+    `message` is the commit message, and `url` the build's page. `is_live` means that it serves all production traffic.
+    """
+
+    reference: str
+    commit: str = ""
+    message: str = ""
+    author: str = ""
+    url: str = ""
+    is_live: bool = False
+
+
 @keep_old_names
 @dataclass(frozen=True)
 class Verification:
     """The result of verifying a call. `readings` are `(mark, text)` lines for display.
 
     A mark is "done", "running" or "failed". `counts` holds row counts by name, if any were taken. `cause` is the
-    provider's error, if one prevented verification. `merge_commit` is the commit that a verified merge produced.
+    provider's error, if one prevented verification. `merge_commit` is the commit that a verified merge produced,
+    and `build` what a verified build or promotion produced. A CI run reports its `workflow_url` and `workflow_commit`.
     """
 
     status: VerificationStatus
@@ -144,6 +160,9 @@ class Verification:
     cause: ErrorCause | None = None
     is_transient: bool = False
     merge_commit: str = ""
+    build: Build | None = None
+    workflow_url: str = ""
+    workflow_commit: str = ""
 
 
 @dataclass(frozen=True)
@@ -178,7 +197,7 @@ class CheckResult:
     `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A row count check sets `counts`
     by name. `cause` is the provider's error, if one made the result unknown. A failure `is_transient` if the check may
     pass while its step waits, as CI does; it then never blocks a proposal. `has_error` tells an unknown result whose
-    read failed from one where the provider has no data.
+    read failed from one where the provider has no data. `build` is the build that a passing check found to be live.
 
     A metric check sets `value` in the check's unit, and states what it measured:
 
@@ -207,6 +226,7 @@ class CheckResult:
     resolution_seconds: float | None = None
     delay_seconds: float | None = None
     incomplete_reason: str = ""
+    build: Build | None = None
 
     @classmethod
     def from_message(

@@ -317,7 +317,7 @@ def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
     # `rolled_back_by` holds the run's label, followed by the date.
     marked_by_run = live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback))
     marked_by_run.update(rolled_back_by="")
-    is_roll_forward = rollback.target_id == live.pk  # otherwise the run was undone
+    is_roll_forward = rollback.kind != "rollback" and rollback.target_id == live.pk  # otherwise the run was undone
     if is_roll_forward:
         rollback_marks = _list_local_rollback_marks(live)
         clear_verdicts(live, rollback_marks)

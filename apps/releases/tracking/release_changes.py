@@ -7,17 +7,22 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
+from django.utils import timezone
+
 from apps.core.hooks import RequiredHook
 from apps.deployments import events
 from apps.deployments.event_names import get_deployment_names
-from apps.deployments.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION
+from apps.deployments.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION, SOURCE_RUN
+from apps.deployments.locks import lock_environment
 from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments
+from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_release import (
     Run,
     describe_previous,
+    lift_pin,
     mark_rolled_back,
     mark_rolled_back_by_run,
     record_went_live,
@@ -25,6 +30,8 @@ from apps.releases.tracking.live_release import (
 )
 from apps.releases.tracking.poll_events import record_targets_change
 from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.contract import Build
 
 
 @dataclass(frozen=True)
@@ -38,6 +45,7 @@ class ReleaseCause:
     rollback: Run | None = None
     incident: UUID | None = None
     builder: Run | None = None
+    is_built: bool = False  # `builder` is known to have produced it
     is_target: bool = False  # `rollback` switches to the deployment
     is_undo: bool = False  # `rollback` switched away from it, and has asked the provider to switch back
     is_in_progress: bool = False  # `rollback` has neither ended nor stopped
@@ -91,8 +99,7 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     The caller holds the environment's row lock.
     """
     deployment = sighting.deployment
-    previous = environment.live
-    if previous == deployment:
+    if environment.live == deployment:
         return _confirm_live_release(environment, sighting)
 
     cause = find_cause(environment, deployment)
@@ -108,17 +115,38 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
         if is_healthy_target and not has_already_switched:
             return record_went_live(environment, deployment, by=SYSTEM, pinned=is_rollback, rollback=run)
 
-    if previous:
-        _update_rolled_back_marks(environment, previous, sighting, cause)
-    _set_observed_live(environment, previous, sighting, cause)
+    _set_observed_live(environment, sighting, cause)
     return environment
 
 
-def _set_observed_live(
-    environment: Environment, previous: Deployment | None, sighting: Sighting, cause: ReleaseCause
-) -> None:
+def record_build_live(environment: Environment, build: Build, run: Run, *, host: str) -> None:
+    """Record that a run has verified its build to be live, unless polling was first. Call in a transaction."""
+    environment = lock_environment(environment)
+    now = timezone.now()
+    hosted = HostedDeployment(
+        build.reference,
+        created_at=None,
+        ready=True,
+        served_production=True,
+        commit=build.commit,
+        message=build.message,
+        author=build.author,
+        page=build.url,
+    )
+    deployment = get_or_create_release(environment, build.reference, hosted, now)
+    if environment.live != deployment:
+        cause = ReleaseCause(incident=run.incident_id, builder=run, is_built=True)
+        _set_observed_live(environment, Sighting(deployment, SOURCE_RUN, host, now), cause)
+    if run.kind != "rollback":  # a rebuild during a rollback has no fix, so the pin follows the host's next report
+        lift_pin(environment, by=SYSTEM, rollback=run)
+
+
+def _set_observed_live(environment: Environment, sighting: Sighting, cause: ReleaseCause) -> None:
     """Make the reported deployment live, and write an audit event, which is verbose if the release is the same."""
     deployment = sighting.deployment
+    previous = environment.live
+    if previous:
+        _update_rolled_back_marks(environment, previous, sighting, cause)
     was_known_only_from_url_or_ci = environment.live_source in (SOURCE_PUBLIC_URL, SOURCE_REGISTRATION)
     is_first_host_report = sighting.source == SOURCE_HOST and was_known_only_from_url_or_ci
     # With no comparable earlier report, assume that the deployment has been live for a while, not that it is new.
@@ -304,6 +332,8 @@ def _record_change(sighting: Sighting, previous: Deployment | None, cause: Relea
     if run:
         details["rollback"] = run.reference
     event_kind = events.LIVE_AFTER_RUN if run else events.OBSERVED_LIVE
+    if cause.is_built:
+        event_kind = events.WENT_LIVE
     record_event(
         event_kind, deployment, details, by=SYSTEM, incident=cause.incident, **get_deployment_names(deployment)
     )

@@ -1,4 +1,4 @@
-"""The commits and pull requests that a rollback removes.
+"""The commits and pull requests that a rollback removes, or that its build adds.
 
-They are informational: fetched by a periodic task, and never read by planning, approval or the engine.
+They are informational: fetched by a periodic task, and no run or approval waits for them.
 """

@@ -11,8 +11,9 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.releases.identity.release_identity import has_same_build
+from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 from apps.releases.tracking.release_changes import ReleaseCause
+from apps.rollbacks.commits.builds import is_built_by
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepState
@@ -29,8 +30,12 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     for run in recent_runs:
         if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
             continue
-        is_target = _switches_to(run, run.acted_at, environment, deployment)
         is_replaced_release = run.previous_id == deployment.pk
+        if run.target_id == run.previous_id:  # the live release only stood in for a target
+            if is_replaced_release and _may_have_sent(run, "compensate", _list_build_positions(run)):
+                return ReleaseCause(run, run.incident_id, is_undo=True)
+            continue
+        is_target = _switches_to(run, run.acted_at, environment, deployment)
         if is_target or is_replaced_release:
             return _describe_run(run, is_target=is_target)
 
@@ -41,7 +46,9 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     # Next: a run that started a merge or build, which may have produced the deployment.
     for run in recent_runs:
         if may_have_built(run):
-            return ReleaseCause(incident=run.incident_id, builder=run)
+            is_new = deployment.served_at is None  # anyone may have switched back to a build that was live before
+            is_built = is_new and is_built_by(run.steps.all(), ReleaseIdentity.from_deployment(deployment))
+            return ReleaseCause(incident=run.incident_id, builder=run, is_built=is_built)
 
     # No run explains the change, so link it only to the latest open incident.
     open_incidents = Incident.objects.active().affecting(environment).order_by("-started_at")
@@ -129,10 +136,13 @@ def _list_switch_positions(run: Rollback) -> list[int]:
 
 def may_have_built(run: Rollback) -> bool:
     """Return True if the run merged, built or started something that may become a release."""
+    return _may_have_sent(run, "apply", _list_build_positions(run))
+
+
+def _list_build_positions(run: Rollback) -> list[int]:
+    """Return the steps that may change the release, but do not switch traffic to a known target."""
     steps = load_plan(run)["steps"]
-    # These steps may change the release, but do not switch traffic to a known target.
-    positions = [step["position"] for step in steps if step.get("changes_release") and not step.get("serves_traffic")]
-    return _may_have_sent(run, "apply", positions)
+    return [step["position"] for step in steps if step.get("changes_release") and not step.get("serves_traffic")]
 
 
 def _may_have_sent(run: Rollback, kind: str, positions: list[int]) -> bool:

@@ -8,6 +8,7 @@ from apps.releases.tracking.live_release import lift_pin
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.changes import describe_failure, get_changes, summarize
+from apps.rollbacks.commits.builds import find_build
 from apps.rollbacks.effects import makes_target_live, store_effects
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
@@ -152,7 +153,8 @@ def apply_follow_up(run: Rollback) -> None:
         positions = [step["position"] for step in traffic_steps or switch_steps]
         if run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists():
             served_release.record_target_live(run)  # for a roll-forward, this also unblocks deployments
-    elif run.kind != "rollback":  # deployments are still blocked by the earlier rollback's pin
+    # A staged build must not lift the earlier rollback's pin, and a live one has already lifted it.
+    elif run.kind != "rollback" and find_build(run.steps.all()) is None:
         lift_pin(run.environment, by=SYSTEM, rollback=run)
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)

@@ -2,18 +2,47 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from apps.deployments.events import WENT_LIVE
 from apps.deployments.models import Deployment
+from apps.providers.registry import get_provider
+from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.live_release import record_went_live
-from apps.rollbacks.models import Rollback
+from apps.releases.tracking.release_changes import record_build_live
+from apps.rollbacks.commits.builds import as_deployment, is_built_by
+from apps.rollbacks.commits.queue import get_repository_links, request_comparison
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.stored_types import StoredBuild
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.sdk.contract import Build
+from rollback_portal.sdk.outcomes import sanitise_url
 
 
 def record_target_live(run: Rollback) -> None:
     """Record once that the run's target is live. Call inside the fenced transaction."""
     if not _is_recorded(run):
         record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+
+
+def record_build(run: Rollback, steps: Mapping[int, Step], position: int, build: Build) -> None:
+    """Note a verified build on its step, which the caller saves, and record whether it is live.
+
+    Call inside the fenced transaction.
+    """
+    step = steps[position]
+    identity = ReleaseIdentity(commit=build.commit, reference=build.reference)
+    if step.kind == "check" and not is_built_by(steps.values(), identity):
+        return  # the check found a build that may be someone else's, which polling records
+    stored = StoredBuild(
+        reference=build.reference, commit=build.commit, url=sanitise_url(build.url), is_live=build.is_live
+    )
+    step.baseline = {**step.baseline, "build": stored}
+    if run.previous and get_repository_links().filter(environment_id=run.environment_id).exists():
+        request_comparison(run.previous, as_deployment(run, stored))
+    if build.is_live:
+        record_build_live(run.environment, build, run, host=get_provider(step.provider).name)
 
 
 def record_restored_release(run: Rollback, deployment: Deployment) -> None:

@@ -18,7 +18,10 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks import events, paused_runs, wake
+from apps.rollbacks.commits.builds import get_build_details
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lifecycle import lock_requested_step
@@ -138,7 +141,10 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     noun = "Step" if applied_positions_text.isdigit() else "Steps"
     facts.append(Fact("Completed steps", f"{noun} {applied_positions_text}" if applied_positions_text else "None"))
     completed_actions = [other for other in steps if other.kind == "action" and other.state == StepState.SUCCEEDED]
-    if completed_actions and completed_actions[-1].message:  # such as the build that would go live
+    details = get_build_details(step.rollback) if get_planned_effects(step.rollback).find(EffectKind.BUILD) else None
+    if details:
+        facts.append(Fact("Changes", details.summary))
+    elif completed_actions and completed_actions[-1].message:
         facts.append(Fact("Last result", completed_actions[-1].message))
     return [
         *facts,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -28,6 +29,7 @@ from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk.contract import ErrorCause, Verification, VerificationStatus
 from rollback_portal.sdk.durations import format_duration
+from rollback_portal.sdk.outcomes import sanitise_url
 
 POLL_SECONDS = 1.5
 PASSING_BY_STATUS = {
@@ -59,6 +61,10 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         # The target release is now live. Recording that needs database reads, so lock the run's row in a transaction.
         with leased_run.fenced() as run:
             served_release.record_target_live(run)
+            return _record_verification(leased_run, run, position, verification, journal)
+    if verification.status is VerificationStatus.SATISFIED and verification.build:
+        with leased_run.fenced() as run:
+            served_release.record_build(run, leased_run.steps, position, verification.build)
             return _record_verification(leased_run, run, position, verification, journal)
     # Otherwise there are only writes, which are sent as one batch without waiting for the commit.
     return leased_run.write(
@@ -237,12 +243,8 @@ def merge_verifications(verifications: Sequence[Verification]) -> Verification:
     for verification in verifications:
         default_reading = (MARK_BY_STATUS[verification.status], verification.message)
         readings += verification.readings or [default_reading]
-    return Verification(
-        worst.status,
-        " ".join(unique_messages),
-        tuple(readings),
-        cause=_select_cause(verifications),
-        merge_commit=worst.merge_commit,
+    return replace(
+        worst, message=" ".join(unique_messages), readings=tuple(readings), cause=_select_cause(verifications)
     )
 
 
@@ -294,6 +296,9 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
         )
     if verification.merge_commit:
         step.baseline = {**step.baseline, "merge_commit": verification.merge_commit}
+    if verification.workflow_url:
+        url = sanitise_url(verification.workflow_url)
+        step.baseline = {**step.baseline, "workflow_url": url, "workflow_commit": verification.workflow_commit}
     if step.kind == "action":
         indicator: Indicator = {
             "state": MARK_BY_STATUS[verification.status],

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet, TextField
+from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField
 from django.db.models.functions import Cast, Coalesce, Now
 
 from apps.core.clock import database_now
@@ -88,6 +88,7 @@ def get_unassessed_runs() -> QuerySet[Rollback]:
     )
     has_acted = Q(first_call_at__isnull=False) | Q(state=RollbackState.SUCCEEDED)
     recent = Rollback.objects.filter(has_acted, kind="rollback", approved_at__gt=Now() - MAX_RUN_AGE)
+    recent = recent.exclude(target=F("previous"))  # the live release only stood in for a target
     return recent.filter(Exists(switches), ~Exists(results), previous__isnull=False, incident__drill=None)
 
 

@@ -49,6 +49,7 @@ def to_verification(check_result: CheckResult) -> Verification:
         check_result.readings,
         check_result.counts,
         check_result.cause,
+        build=check_result.build,
     )
 
 

@@ -16,6 +16,7 @@ from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
 from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Environment
+from apps.rollbacks.commits.builds import get_build_details
 from apps.rollbacks.commits.code_changes import CodeChanges, find_code_changes
 from apps.rollbacks.commits.queue import request_comparison
 from apps.rollbacks.permissions import may_propose
@@ -27,8 +28,11 @@ MIN_RETRY_INTERVAL = timedelta(minutes=5)  # before opening the proposal form re
 
 @require_GET
 def code_changes_fragment(request: Request, pk: UUID) -> HttpResponse:
-    """A run's code changes, polled until they have been fetched."""
-    return render(request, "rollbacks/_code_changes.html", {"rollback": get_minimal_rollback_or_404(request, pk)})
+    """The code changes of a run or of its build, polled until they have been fetched."""
+    run = get_minimal_rollback_or_404(request, pk)
+    if "build" in request.GET:
+        return render(request, "rollbacks/_build_details.html", {"rollback": run, "details": get_build_details(run)})
+    return render(request, "rollbacks/_code_changes.html", {"rollback": run})
 
 
 @require_GET

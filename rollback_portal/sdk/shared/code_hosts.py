@@ -109,7 +109,13 @@ def verify_workflow_run(
 ) -> Verification:
     """Map a CI workflow run to a verification: satisfied if it succeeded, violated if it ended otherwise."""
     if observation.state is ObservedState.DESIRED:  # the run succeeded
-        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+        return Verification(
+            VerificationStatus.SATISFIED,
+            observation.summary,
+            (("done", observation.summary),),
+            workflow_url=str(observation.readings.get("page") or ""),
+            workflow_commit=str(observation.readings.get("commit") or ""),
+        )
     conclusion = observation.readings.get("conclusion")  # set once the run has ended
     if observation.state is ObservedState.OTHER and conclusion:
         message = f"{observation.summary} See the logs: {observation.readings.get('page')}"

@@ -51,7 +51,7 @@ def build_run_observation(call: ActionCall, run: object) -> Observation:
     """
     status = refs.require_text(run, "status", expected="a run")
     conclusion = str(dig(run, "conclusion"))
-    readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
+    readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id"), "commit": dig(run, "head_sha")}
     if status != "completed":
         approval_note = " It is waiting for environment approval on GitHub." if status == "waiting" else ""
         message = f"The run of {describe_workflow(call)} has not finished ({status.replace('_', ' ')}).{approval_note}"

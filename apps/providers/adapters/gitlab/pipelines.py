@@ -68,7 +68,7 @@ def _build_pipeline_observation(call: ActionCall, pipeline: object) -> Observati
     """
     status = require_text(pipeline, "status", expected="a pipeline")
     url = str(dig(pipeline, "web_url") or "")
-    readings = {"page": url, "run": dig(pipeline, "id")}
+    readings = {"page": url, "run": dig(pipeline, "id"), "commit": dig(pipeline, "sha")}
     if status not in FINISHED_STATUSES:
         manual_note = " It is waiting for a manual job to be started in GitLab." if status == "manual" else ""
         summary = f"The {_describe_pipeline(call)} has not finished ({status.replace('_', ' ')}).{manual_note}"

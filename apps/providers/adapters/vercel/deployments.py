@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from apps.providers.adapters.vercel.client import API, get_deployment_id, get_team_query
 from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.contract import Build, ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.pagination import Page
 from rollback_portal.sdk.timestamps import parse_timestamp
@@ -81,6 +81,11 @@ def _parse_deployment(row: object) -> HostedDeployment:
         is_candidate=is_candidate if isinstance(is_candidate, bool) else None,
         expires_at=parse_timestamp(dig(row, "expiration"), allow_epoch=True),
     )
+
+
+def parse_build(row: object, *, is_live: bool) -> Build:
+    hosted = _parse_deployment(row)
+    return Build(hosted.reference, hosted.commit, hosted.message, hosted.author, hosted.page, is_live)
 
 
 def _get_commit_field(meta: dict[str, object], name: str) -> str:

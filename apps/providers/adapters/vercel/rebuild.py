@@ -10,7 +10,7 @@ Approvals cover exactly that build: it is immutable and is looked up by the run'
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, production_switch
@@ -130,6 +130,21 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
 def verify(
     access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, observation: Observation
 ) -> Verification:
+    """Verify a build or its promotion, and report the build once that has succeeded."""
+    is_promotion = call.action == PROMOTE_BUILD.name
+    verification = verify_from_observation(observation) if is_promotion else _verify_build(access, call, observation)
+    if verification.status is not VerificationStatus.SATISFIED:
+        return verification
+    key, value = (RUN_META_KEY, attempt.run) if is_promotion else (STEP_META_KEY, attempt.marker)
+    try:
+        row = _find_build_by_meta(access, key, value)
+    except ProviderError as error:
+        return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),), cause=error.cause)
+    build = deployments.parse_build(row, is_live=not _is_staged_only(call)) if row else None
+    return replace(verification, build=build)
+
+
+def _verify_build(access: ConnectionConfig, call: ActionCall, observation: Observation) -> Verification:
     """Verify that the build is ready and, unless it is only staged, that all production aliases serve it."""
     if observation.state is not ObservedState.DESIRED:
         return verify_from_observation(observation)
@@ -268,6 +283,7 @@ HANDLER = ActionHandler(
 PROMOTION_HANDLER = ActionHandler(
     observe_promotion,
     promote_build,
+    verify,
     list_lasting_effects=production_switch.list_lasting_effects,
     inverse_of=production_switch.inverse,
     resolve_parameters=production_switch.resolve_parameters,

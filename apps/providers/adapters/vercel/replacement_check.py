@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.vercel import client, production_state
+from apps.providers.adapters.vercel import client, deployments, production_state
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Parameter, ProviderError
@@ -42,7 +42,8 @@ def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
     comparison = "newer" if is_newer else "older"
     text = f"{production.live.reference} is live and is {comparison} than {old_id} (commit {commit})."
     display_status = "done" if is_newer else "failed"
-    return CheckResult(passed=is_newer, message=text, readings=((display_status, text),))
+    build = deployments.parse_build(live_deployment, is_live=True) if is_newer else None
+    return CheckResult(passed=is_newer, message=text, readings=((display_status, text),), build=build)
 
 
 def _fetch_deployment(access: ConnectionConfig, deployment_id: str) -> dict[str, Any]:
