@@ -31,7 +31,7 @@ from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import resolve_inputs
+from apps.playbooks.file_format.inputs import mark_required_inputs, resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
@@ -408,7 +408,8 @@ def _require_can_replan(rollback: Rollback, by: Person) -> None:
 def validate_inputs(definition: Definition, raw_inputs: Mapping[str, object]) -> dict[str, str | list[str]]:
     """Return the inputs with the playbook's defaults applied. Raises `InvalidInputError` naming the field."""
     try:
-        return resolve_inputs(definition, raw_inputs)
+        inputs = resolve_inputs(definition, raw_inputs)  # these select the steps, which may require more inputs
+        return resolve_inputs(mark_required_inputs(definition, inputs), inputs)
     except InvalidPlaybookError as error:
         problem = error.problems[0]
         raise InvalidInputError(problem.message, field=problem.path) from error

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC
 from decimal import Decimal
 from math import isfinite
@@ -12,7 +13,8 @@ from django.utils import timezone
 
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import parse_timestamp
-from apps.playbooks.definition.playbook import Definition, Input
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.playbook import ActionStep, Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
 from apps.playbooks.yaml_text.nodes import get_scalar_error
@@ -50,6 +52,29 @@ def resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> d
     if problems:
         raise InvalidPlaybookError(problems)
     return resolved
+
+
+def mark_required_inputs(definition: Definition, submitted: Mapping[str, object]) -> Definition:
+    """Return the playbook with each input marked as required if a step that the submitted values select needs it."""
+    facts = {f"inputs.{spec.name}": submitted.get(spec.name, spec.default) for spec in definition.inputs}
+    placeholders = set()
+    for step in definition.steps:
+        # A step that depends on another fact, such as the release's migrations, may still be left out.
+        is_selected = all(condition.qualified_fact in facts and condition.evaluate(facts) for condition in step.only_if)
+        if is_selected and isinstance(step, ActionStep):
+            placeholders |= {str(value) for name, value in step.parameters.items() if _rejects_blank(step, name)}
+    inputs = (
+        replace(spec, required=True) if f"{{inputs.{spec.name}}}" in placeholders else spec
+        for spec in definition.inputs
+    )
+    return replace(definition, inputs=tuple(inputs))
+
+
+def _rejects_blank(step: ActionStep, name: str) -> bool:
+    """Return whether every provider that declares this parameter of the step's action rejects a blank value."""
+    offers = get_installed_catalogue().get_actions(step.use)
+    parameters = [parameter for offer in offers for parameter in offer.action.parameters if parameter.name == name]
+    return bool(parameters) and all(parameter.kind != "list" and parameter.get_error("") for parameter in parameters)
 
 
 def to_placeholder_values(definition: Definition, inputs: Mapping[str, object]) -> dict[str, object]:

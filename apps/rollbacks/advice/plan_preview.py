@@ -14,6 +14,7 @@ from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Input
+from apps.playbooks.file_format.inputs import mark_required_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import proposals
@@ -123,6 +124,7 @@ def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[s
 
     A required free-form input that an action or a check uses is omitted, because a provider might reject a sample.
     """
+    definition = mark_required_inputs(definition, {})
     provider_placeholders = _list_provider_placeholders(definition)
     fillable_specs = tuple(spec for spec in definition.inputs if not _needs_real_value(spec, provider_placeholders))
     samples = {spec.name: get_sample_value(spec, incident) for spec in fillable_specs if _is_required(spec)}

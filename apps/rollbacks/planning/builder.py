@@ -60,6 +60,7 @@ from apps.rollbacks.planning.schema_compatibility import (
     add_tracking_issue_step,
     assess_target,
     find_database_steps,
+    list_live_migration_findings,
     predict_database_steps,
 )
 from apps.rollbacks.planning.steps import plan_stages, plan_step, render_loss
@@ -172,6 +173,8 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
     findings += schema_verdict.findings + list_pipeline_findings(schema_verdict.changes, steps)
+    if proposal_input.target == proposal_input.previous and _may_revert_code(definition):
+        findings += list_live_migration_findings(proposal_input.target)
 
     assessments = proposal_input.list_assessments(reaches_production=changes_production)
     assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)

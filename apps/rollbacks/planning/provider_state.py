@@ -32,6 +32,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES, ErrorCategory, ErrorCause
 
 MAX_CONCURRENT_READS = 6
+MISSING_RESOURCE_STATUSES = (404, 422)  # GitHub answers 422 for an unknown ref
 
 
 class PartObservation(NamedTuple):
@@ -89,7 +90,26 @@ def observe_all(readings: Sequence[PartReading], timeout_seconds: float | None =
         list(pool.map(_read_part, readings, timeout=timeout_seconds))
     finally:
         pool.shutdown(wait=timeout_seconds is None)  # with a timeout, abandon any unfinished reads
+    for reading in readings:
+        _excuse_missing_resource(reading, readings)
     return [finding for reading in readings for finding in reading.findings]
+
+
+def _excuse_missing_resource(reading: PartReading, readings: Sequence[PartReading]) -> None:
+    """Discard a failed read of a resource, such as a branch, that does not exist until an earlier step creates it."""
+    cause = reading.observation.cause if reading.observation else None
+    if cause is None or cause.status not in MISSING_RESOURCE_STATUSES:
+        return
+    for earlier in readings:
+        position = earlier.spec["position"]
+        resource = earlier.call.parameters.get(earlier.provider.action(earlier.call.action).creates)
+        is_absent = earlier.observation is not None and earlier.observation.state is ObservedState.OTHER
+        is_used = resource is not None and resource in reading.call.parameters.values()
+        if position < reading.spec["position"] and is_absent and is_used:
+            summary = f"{resource} does not exist until step {position} creates it."
+            reading.observation = Observation(ObservedState.UNREADABLE, summary)
+            reading.findings = []
+            return
 
 
 def group_observations(readings: Sequence[PartReading]) -> StepObservations:

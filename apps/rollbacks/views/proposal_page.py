@@ -26,7 +26,8 @@ from apps.incidents.models import Incident
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks import upkeep
 from apps.playbooks.definition.effects import EffectKind, Operation, predict_operations
-from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.definition.playbook import Definition, Input
+from apps.playbooks.file_format.inputs import mark_required_inputs
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
 from apps.releases.targets import candidates
@@ -192,7 +193,7 @@ class ProposalPage:
             "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
             "steps": preview_steps(definition, facts),
             "inputs": _build_input_fields(incident, definition, self.form),
-            "has_required_inputs": any(spec.required for spec in definition.inputs),
+            "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
             "time_zone": timezone.get_current_timezone_name(),
             "reservations": _list_conflicting_reservations(definition, incident, self.request),
             "dry_run_url": self._get_dry_run_url(preview),
@@ -362,6 +363,11 @@ def _find_unfinished_run(incident: Incident) -> Rollback | None:
     return runs.select_related("approval_request").order_by("-proposed_at").first()
 
 
+def _list_input_specs(definition: Definition, inputs: dict[str, object]) -> list[Input]:
+    """Return the inputs for both the default and the current values, so that the fields stay in place on the page."""
+    return [spec for values in ({}, inputs) for spec in mark_required_inputs(definition, values).inputs]
+
+
 def _build_input_fields(incident: Incident, definition: Definition, form: ProposalForm) -> list[dict[str, object]]:
     backups = backup_choices.fetch_backups(incident.environment, definition)
     return [
@@ -370,5 +376,5 @@ def _build_input_fields(incident: Incident, definition: Definition, form: Propos
             "value": form.get_input_text(input_spec),
             "backups": backups.get(input_spec.name, []),
         }
-        for input_spec in definition.inputs
+        for input_spec in mark_required_inputs(definition, form.read_inputs(definition)).inputs
     ]

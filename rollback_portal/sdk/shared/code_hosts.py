@@ -137,6 +137,7 @@ def _build_create_branch_action(terms: CodeHostTerms) -> Action:
         usual_seconds=2,
         timeout_seconds=60,
         roles=(CODE_ROLE,),
+        creates="branch",
     )
 
 
@@ -149,6 +150,7 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         title="Back up a branch",
         parameters=(OPTIONAL_BRANCH_PARAMETER,),
         undo=f"Delete the backup branch in {terms.name} when it is no longer needed.",
+        creates="",  # its parameter is the existing branch
     )
     restore = replace(
         create,

@@ -14,6 +14,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -122,13 +123,14 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     bad = github_scenario.environment.live
     assert bad is not None
     rollback = github_scenario.run(approve_with_losses(github_scenario.propose(REVERT_PLAYBOOK), theo))
+    assert get_effects(rollback).result == "Revert #47 (completed, not verified)", "nobody saw its deployment"
     github_scenario.outside.advance(120)
     hosted.clear_cache()
     live = host_polling.poll_now(github_scenario.environment).live
     assert live is not None
     assert (live.version, live.discovered) == ("v2.30.5", True), "the revert is deployed as a new release"
     event = Event.objects.filter(kind__startswith="deployment.").latest("id")
-    assert f"may have been made by {rollback.reference}" in event.text
+    assert (event.kind, event.details["rollback"]) == ("deployment.went_live", rollback.reference)
     assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
     assert bad.rolled_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
