@@ -22,7 +22,6 @@ from apps.deployments.models import Environment
 from apps.incidents import lifecycle
 from apps.rollbacks import (
     checklists,
-    effects,
     environment_queue,
     events,
     paused_runs,
@@ -37,6 +36,7 @@ from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.step_outcomes import load_uninterruptible_notice
 from apps.rollbacks.transitions import record_run_event, transition_run
 from apps.timeline.audit_log import SYSTEM, System
 
@@ -339,7 +339,7 @@ def _reset_step_timers(rollback: Rollback) -> None:
 
 def _append_uninterruptible_notice(rollback: Rollback, reason: str) -> str:
     """Append a notice to the reason if a step is running at its provider and cannot be interrupted."""
-    notice = effects.load_uninterruptible_notice(rollback)
+    notice = load_uninterruptible_notice(rollback)
     return f"{as_sentence(reason)} {notice}" if notice else reason
 
 

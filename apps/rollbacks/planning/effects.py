@@ -105,10 +105,8 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
     match operation:
         case Operation.ROLL_BACK:
             return Effect(_get_switch_operation(steps, plan), plan["target"]["version"], positions)
-        case Operation.RESTORE_DATA:
-            return _build_restore(steps, zone)
-        case Operation.CHANGE_DATA:
-            return Effect(operation, steps[0]["name"], positions)
+        case Operation.RESTORE_DATA | Operation.CHANGE_DATA:
+            return _build_data_change(operation, steps, zone)
         case Operation.REVERT_CONFIGURATION:
             items = _list_variables(steps, _get_target(plan))
             return Effect(operation, _name_items(items, "variables"), positions, items)
@@ -150,10 +148,12 @@ def _get_switch_operation(steps: Steps, plan: PlanDocument) -> Operation:
     return Operation.ROLL_BACK_CONFIGURATION if plan.get("configuration_only") else Operation.ROLL_BACK
 
 
-def _build_restore(steps: Steps, zone: tzinfo) -> Effect:
+def _build_data_change(operation: Operation, steps: Steps, zone: tzinfo) -> Effect:
     """A restore loses the data after its restore point, so the provider's preview of the loss has that time."""
     previews = [preview for step in steps for preview in step.get("airlock", {}).values()]
     restore_points = [datetime.fromisoformat(preview["lost_from"]) for preview in previews if preview["lost_from"]]
+    if operation == Operation.CHANGE_DATA and not restore_points:
+        return Effect(operation, steps[0]["name"], _list_positions(steps))
     restore_point = format_moment(min(restore_points), zone) if restore_points else ""
     value = f"to {restore_point}" if restore_point else "from a backup"
     items = (EffectItem("Restore point", restore_point or "Unknown"),)

@@ -114,7 +114,7 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
     for expected_text in (
         "Cannot be undone: step 1",
         LOSS_MESSAGE,
-        "From 01 Mar 2026, 02:15:00 UTC to 01 Mar 2026, 03:00:00 UTC",
+        "1 Mar 2026, 02:15 UTC",
         "45m at planning time",
         "before-restore",
         "This step cannot be interrupted once sent to Foreign.",
