@@ -207,7 +207,7 @@ def dry_run_rollback(request: Request, arguments: DryRunArguments) -> Fields:
         **subject,
         "losses": simulation.plan["losses"] if simulation.plan else None,
         "risks": simulation.plan.get("risks", []) if simulation.plan else None,
-        **select_fields(DryRunResponse.from_dry_run(simulation), DRY_RUN_FIELDS),
+        **select_fields(DryRunResponse.from_dry_run(simulation), ("planned_effects", *DRY_RUN_FIELDS)),
     }
 
 
@@ -217,6 +217,7 @@ def _preview_proposal(request: Request, incident: Incident, revision: Revision, 
     return {
         "previous": proposal_input.previous.version if proposal_input.previous else None,
         "target": proposal_input.target.version,
+        "planned_effects": [{"kind": effect.kind, "summary": effect.summary} for effect in draft.effects],
         "approvers": draft.policy_decision.explanation,
         "losses": draft.losses,
         "risks": draft.risks,

@@ -42,10 +42,11 @@ from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
+from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
@@ -111,10 +112,14 @@ def prepare(
         runs_custom_reads=runs_custom_reads,
         repair_schema=repair_schema,
     )
-    draft = require_approvable(proposal_input, build_plan(proposal_input))
+    draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
         recent_changes = list_recent_changes(scope.focus_on(incident, environment))
-        suggestion = recent_changes.as_finding(proposal_input.target, proposal_input.previous)
+        previous = proposal_input.previous
+        keeps_release = parse_plan(draft.canonical).get("keeps_release")
+        suggestion = recent_changes.as_finding(
+            previous if previous and keeps_release else proposal_input.target, previous
+        )
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
         draft = replace(draft, findings=findings)

@@ -17,7 +17,7 @@ from apps.accounts.permissions import may
 from apps.accounts.visibility import can_see
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import describe_requirement
-from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import PRODUCTION_FIRST, build_environment_picker
@@ -35,15 +35,15 @@ from apps.releases.targets import candidates
 from apps.releases.targets.eligibility import filter_eligible
 from apps.rollbacks.advice import dry_run_issues
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
-from apps.rollbacks.advice.partial_plan import UnresolvedStep, build_partial_plan
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.builder import ProposalInput
+from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
-from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, StepSpec, parse_plan
-from apps.rollbacks.planning.provider_state import StepObservations, group_observations
+from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
+from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
 from apps.rollbacks.stored_types import Finding
 
 MAX_INCIDENTS = 20
@@ -65,6 +65,7 @@ class DryRun:
     target: Deployment | None = None
     error: str = ""
     plan: PlanDocument | None = None
+    effects: Effects = field(default_factory=Effects)
     rows: list[dict[str, Any]] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     approvers: str = ""
@@ -214,82 +215,52 @@ def simulate(
         previous=source_deployment,
         revision=revision,
         definition=definition,
-        inputs=input_values,
+        inputs={},
         requester=by,
         rollback_id=new_id(),
         is_dry_run=True,
         runs_custom_reads=runs_custom_reads,
-    )
+        has_target=target_deployment is not None,
+    ).with_partial_inputs(input_values)
     simulation = DryRun(incident, source_deployment, target_deployment, actual_run=actual_run, issues=issues)
-    simulation = _plan(simulation, proposal_input)
-    all_issues = [*simulation.issues, *dry_run_issues.iter_environment_issues(definition, environment)]
-    return replace(simulation, issues=dry_run_issues.sort_issues(all_issues))
+    result = build_plan(proposal_input, check_preconditions=False, report_all=True)  # the predictions run the checks
+    return _add_result(simulation, proposal_input, result)
 
 
-def _plan(simulation: DryRun, proposal_input: ProposalInput) -> DryRun:
-    """Return the dry run with the complete plan, or with a partial one if that cannot be built."""
-    if simulation.issues:  # the target or an input is missing or invalid
-        return _add_partial_plan(simulation, proposal_input)
-    try:
-        draft = build_plan(proposal_input, check_preconditions=False)  # `_add_plan` runs those checks itself
-    except ApplicationError as error:
-        return _add_partial_plan(simulation, proposal_input, planning_error=str(error))
-    return _add_plan(simulation, proposal_input, draft)
-
-
-def _add_plan(simulation: DryRun, proposal_input: ProposalInput, draft: PlanDraft) -> DryRun:
-    """Return the dry run with the complete plan, its step predictions, its approvers and its issues."""
-    simulation = _add_predictions(simulation, proposal_input, draft.steps, draft.observations)
-    plan = parse_plan(draft.canonical)
-    role_labels = get_role_names(proposal_input.environment.organisation_id)
+def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanResult) -> DryRun:
+    """Return the dry run with a predicted outcome for each step, its issues and, if it is complete, the plan."""
+    environment = proposal_input.environment
+    role_labels = get_role_names(environment.organisation_id)
+    predictions = predict_steps(environment, result.steps, result.observations, read_policy=proposal_input.read_policy)
+    rows = [{**build_plan_row(spec, role_labels), "foreseen": predictions[spec["position"]]} for spec in result.steps]
+    rows += map(_build_unresolved_row, result.unresolved)
+    draft = result.draft
+    issues = [
+        *simulation.issues,
+        *(Issue(IssueLevel.BLOCKER, code, error.message, position) for error, code, position in result.problems),
+        *dry_run_issues.iter_step_issues(result.steps, predictions),
+        *dry_run_issues.iter_message_issues(environment, result.steps, by=proposal_input.requester),
+        *(dry_run_issues.iter_plan_issues(proposal_input, draft) if draft else ()),
+        *dry_run_issues.iter_finding_issues(result.findings),
+        *dry_run_issues.iter_environment_issues(proposal_input.definition, environment),
+    ]
+    simulation = replace(
+        simulation,
+        rows=sorted(rows, key=itemgetter("position")),
+        issues=dry_run_issues.sort_issues(issues),
+        omitted_steps=serialize_omitted(result.omitted),
+    )
+    if draft is None:
+        return replace(simulation, error=issues[0].message)
     return replace(
         simulation,
-        plan=plan,
+        plan=parse_plan(draft.canonical),
+        effects=draft.effects,
         findings=list(draft.findings),
         approvers=describe_requirement(draft.policy_decision.required_approvers, role_labels),
         approval_reason=draft.policy_decision.explanation,
         estimated_duration=timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
-        issues=[*simulation.issues, *dry_run_issues.iter_plan_issues(proposal_input, draft)],
-        omitted_steps=plan.get("left_out", ()),
     )
-
-
-def _add_partial_plan(simulation: DryRun, proposal_input: ProposalInput, planning_error: str = "") -> DryRun:
-    """Return the dry run with the steps that can be planned individually, and the reasons why the others cannot."""
-    partial_plan = build_partial_plan(proposal_input, has_target=simulation.target is not None)
-    issues = [*simulation.issues, *partial_plan.issues]
-    if not issues:  # no single step explains why planning failed
-        issues = [Issue(IssueLevel.BLOCKER, "plan_rejected", planning_error)]
-    simulation = replace(
-        simulation,
-        error=planning_error or issues[0].message,
-        rows=[_build_unresolved_row(step) for step in partial_plan.unresolved],
-        issues=issues,
-        omitted_steps=serialize_omitted(partial_plan.omitted),
-    )
-    return _add_predictions(simulation, proposal_input, partial_plan.steps, group_observations(partial_plan.readings))
-
-
-def _add_predictions(
-    simulation: DryRun, proposal_input: ProposalInput, steps: Sequence[StepSpec], observations: StepObservations
-) -> DryRun:
-    """Return the dry run with a table row and a predicted outcome for each step, and the issues that those reveal."""
-    environment = proposal_input.environment
-    role_labels = get_role_names(environment.organisation_id)
-    predictions = predict_steps(environment, steps, observations, read_policy=proposal_input.read_policy)
-    rows = list(simulation.rows)
-    for spec in steps:
-        row = build_plan_row(spec, role_labels)
-        prediction = predictions[spec["position"]]
-        rows.append({**row, "foreseen": prediction})
-    rows.sort(key=itemgetter("position"))
-
-    issues = [
-        *simulation.issues,
-        *dry_run_issues.iter_step_issues(steps, predictions),
-        *dry_run_issues.iter_message_issues(environment, steps, by=proposal_input.requester),
-    ]
-    return replace(simulation, rows=rows, issues=issues)
 
 
 def _build_unresolved_row(step: UnresolvedStep) -> dict[str, object]:

@@ -82,7 +82,7 @@ def iter_environment_issues(definition: Definition, environment: Environment) ->
 
 
 def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterator[Issue]:
-    """Yield the warnings of a complete plan, and the reasons why proposing it would be rejected."""
+    """Yield the reasons why proposing a complete plan would be rejected."""
     environment = proposal_input.environment
     target = proposal_input.target
     switches_traffic = any(spec.get("serves_traffic") for spec in draft.steps)
@@ -98,7 +98,6 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
         if blocker:  # empty if someone can approve
             # This is only a warning, because another requester might find an approver.
             yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your proposal. {blocker}")
-    yield from iter_finding_issues(draft.findings)
 
 
 def iter_finding_issues(findings: Sequence[Finding]) -> Iterator[Issue]:

@@ -19,14 +19,13 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import proposals
 from apps.rollbacks.advice.dry_run import get_sample_value
-from apps.rollbacks.advice.partial_plan import build_partial_plan, select_possible_steps
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.backup_choices import BackupListing
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning.planner import build_plan, select_steps
 from apps.rollbacks.planning.provider_state import (
     StepObservations,
-    group_observations,
     is_access_failure,
 )
 from apps.rollbacks.planning.read_policy import ENUMERATED_INPUT_KINDS
@@ -84,39 +83,20 @@ def preview_plan(
         return PlanPreview(get_definition(revision), refusal=error)
 
     # First pass: use provisional input values to drop the steps whose conditions are not met.
-    full_definition = proposal_input.definition
-    proposal_input = replace(proposal_input, inputs=_get_default_inputs(full_definition, incident))
-    applicable_definition = select_possible_steps(proposal_input, has_target=True).definition
+    proposal_input = proposal_input.with_partial_inputs(_get_default_inputs(proposal_input.definition, incident))
+    applicable_definition = select_steps(proposal_input).definition
 
     backup_parameters = backup_choices.list_backup_parameters(applicable_definition)
     backups = backup_choices.fetch_listings(incident.environment, backup_parameters)
     # Second pass: an input that only the dropped steps sent to a provider can now take a sample value.
     default_inputs = _get_default_inputs(applicable_definition, incident)
     inputs = {**_select_backups(backups), **default_inputs}
-    proposal_input = replace(proposal_input, inputs=inputs)
+    proposal_input = replace(proposal_input.with_partial_inputs(inputs), has_target=plans_target)
 
-    preview = PlanPreview(applicable_definition, inputs, backups=backups)
-    has_all_inputs = len(inputs) == len(full_definition.inputs)
-    if plans_target and has_all_inputs:
-        return _add_plan(preview, proposal_input)
-    return _add_partial_plan(preview, proposal_input, has_target=plans_target)
-
-
-def _add_plan(preview: PlanPreview, proposal_input: ProposalInput) -> PlanPreview:
-    try:
-        draft = build_plan(proposal_input)
-    except ApplicationError as error:
-        return replace(preview, refusal=error)
-    failed_reads = _list_failed_reads(draft.steps, draft.observations)
-    return replace(preview, draft=draft, steps=draft.steps, failed_reads=failed_reads)
-
-
-def _add_partial_plan(preview: PlanPreview, proposal_input: ProposalInput, *, has_target: bool) -> PlanPreview:
-    """Return the preview with the steps that can be planned despite a missing input or target, and the first error."""
-    partial_plan = build_partial_plan(proposal_input, has_target=has_target)
-    first_error = partial_plan.errors[0] if partial_plan.errors else None
-    failed_reads = _list_failed_reads(partial_plan.steps, group_observations(partial_plan.readings))
-    return replace(preview, refusal=first_error, steps=partial_plan.steps, failed_reads=failed_reads)
+    result = build_plan(proposal_input, report_all=bool(proposal_input.unknown_names))
+    refusal = result.problems[0].error if result.problems else None
+    failed_reads = _list_failed_reads(result.steps, result.observations)
+    return PlanPreview(applicable_definition, inputs, refusal, result.draft, result.steps, failed_reads, backups)
 
 
 def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[str, object]:

@@ -13,7 +13,6 @@ from functools import cached_property
 from django.db import connection, connections
 
 from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.requests.lifecycle import hash_content
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -27,11 +26,12 @@ from apps.rollbacks import proposals
 from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.approval_rules import predict_start_policy
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan, to_canonical_json
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, to_canonical_json
 from apps.rollbacks.planning.effect_types import Effects
-from apps.rollbacks.planning.effects import derive_effects, needs_target
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
+from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.read_policy import (
     NOT_PERMITTED_MESSAGE,
     NOT_STARTED_MESSAGE,
@@ -93,10 +93,9 @@ class ProposalPreview:
     def plan(self) -> PlanDocument | None:
         return parse_plan(self.draft.canonical) if self.draft else None
 
-    @cached_property
+    @property
     def effects(self) -> Effects:
-        zone = get_organisation_time_zone(self.requester.organisation)
-        return derive_effects(self.plan, zone) if self.plan else Effects()
+        return self.draft.effects if self.draft else Effects()
 
     @cached_property
     def policy(self) -> PolicyDecision:
@@ -186,7 +185,7 @@ def add_plan(preview: ProposalPreview) -> ProposalPreview:
     try:
         proposal_input = _build_input(preview)
         # Skip the precondition checks, because running one can write to the audit log.
-        draft = build_plan(proposal_input, check_preconditions=False)
+        draft = build_plan(proposal_input, check_preconditions=False).require_draft()
         preview = replace(preview, draft=draft)  # keep the plan even if the proposal is refused below
         kind = str(preview.definition.kind)
         require_available_target(preview.environment, proposal_input.target, kind, draft.steps, preview.reason)

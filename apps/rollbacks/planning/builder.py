@@ -1,7 +1,4 @@
-"""Builds a rollback's plan and serializes it to canonical bytes, so that exactly what is approved is sent.
-
-Read-only, but it calls providers, so it must run outside a transaction.
-"""
+"""Builds the plan document from planned steps, as canonical bytes, so that exactly what is approved is sent."""
 
 from __future__ import annotations
 
@@ -17,9 +14,8 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
 from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
-from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents import affected, scope
+from apps.incidents import affected
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
 from apps.playbooks.definition.effects import Operation, predict_operations
@@ -29,16 +25,14 @@ from apps.playbooks.models import Revision
 from apps.releases.tracking.variable_snapshots import diff_snapshots
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning import applicable_steps, repair_step
-from apps.rollbacks.planning.applicable_steps import RevertedChanges, StepSelection, get_reverted_changes
+from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges
 from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
-from apps.rollbacks.planning.effects import switches_release
-from apps.rollbacks.planning.error_limit import add_error_rate_checks
+from apps.rollbacks.planning.effect_types import Effects
+from apps.rollbacks.planning.effects import derive_effects, switches_release
 from apps.rollbacks.planning.formatting import list_step_losses, localise_loss_previews
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.loss_order import sort_plan_losses
-from apps.rollbacks.planning.next_actions import list_next_action_warnings
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, PlanHeader, StepSpec
-from apps.rollbacks.planning.preconditions import evaluate_preconditions
 from apps.rollbacks.planning.production_reach import (
     explain_production_impact,
     get_production_roles,
@@ -46,32 +40,27 @@ from apps.rollbacks.planning.production_reach import (
     list_plan_targets,
     reject_drill_playbook,
 )
-from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations, observe_all
-from apps.rollbacks.planning.public_url import skip_url_checks, skipped_check_warnings
+from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations
+from apps.rollbacks.planning.public_url import skipped_check_warnings
 from apps.rollbacks.planning.read_policy import ReadPolicy, find_steps_with_custom_inputs
-from apps.rollbacks.planning.redundant_steps import omit_redundant_steps
-from apps.rollbacks.planning.release_identity import add_identity_parameters
-from apps.rollbacks.planning.runner_availability import list_runner_warnings
 from apps.rollbacks.planning.schema_changes import list_pipeline_findings
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     Compatibility,
     SchemaVerdict,
-    add_tracking_issue_step,
-    assess_target,
     find_database_steps,
     list_live_migration_findings,
-    predict_database_steps,
 )
-from apps.rollbacks.planning.steps import plan_stages, plan_step, render_loss
-from apps.rollbacks.planning.target_check import is_configuration_only, list_target_warnings, require_available_target
-from apps.rollbacks.planning.unattended_steps import DrillSteps
+from apps.rollbacks.planning.steps import plan_stages, render_loss
+from apps.rollbacks.planning.target_check import is_configuration_only
 from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 
 PLAN_FORMAT_VERSION = 1
 CONFIGURATION_POLICY_NAME = "Restoring a configuration requires approval"
+TARGET_PLACEHOLDERS = frozenset({"target.reference", "target.version", "target.commit"})
+REVERTING_OPERATIONS = frozenset({Operation.ROLL_BACK, Operation.REVERT_PULL_REQUEST, Operation.RESET_BRANCH})
 
 
 @dataclass(frozen=True)
@@ -86,6 +75,7 @@ class ProposalInput:
     - `via_assistant`: the requester's assistant proposes it, so it never starts without a person.
     - `repair_schema`: the plan runs the SQL that lets the target insert rows again, if any is needed.
     - `read_timeout_seconds`: planning raises `TimeoutError` if reading the providers' state takes longer.
+    - `has_target`, `missing_inputs`: a preview may lack values. Its steps that need one stay unresolved.
     """
 
     incident: Incident
@@ -105,6 +95,18 @@ class ProposalInput:
     read_timeout_seconds: float | None = None
     via_assistant: bool = False
     repair_schema: bool = False
+    has_target: bool = True
+    missing_inputs: frozenset[str] = frozenset()
+
+    @property
+    def unknown_names(self) -> frozenset[str]:
+        """The placeholders that have no value yet."""
+        names = frozenset(f"inputs.{name}" for name in self.missing_inputs)
+        return names if self.has_target else names | TARGET_PLACEHOLDERS
+
+    def with_partial_inputs(self, inputs: Mapping[str, object]) -> ProposalInput:
+        missing_inputs = frozenset(spec.name for spec in self.definition.inputs if spec.name not in inputs)
+        return replace(self, inputs=inputs, missing_inputs=missing_inputs)
 
     @property
     def read_policy(self) -> ReadPolicy:
@@ -123,10 +125,22 @@ class ProposalInput:
 
 
 @dataclass(frozen=True)
+class PlanOutline:
+    """The playbook with only the steps to plan, and how the target differs from the release that it replaces."""
+
+    definition: Definition
+    omitted: Sequence[OmittedStep]
+    schema_verdict: SchemaVerdict
+    reverted: RevertedChanges
+    omits_switch: bool = False  # conditions omit the playbook's release switch, so the target plays no part
+    skipped_checks: list[OmittedStep] = field(default_factory=list)  # omitted because they need a public URL
+
+
+@dataclass(frozen=True)
 class PlanDraft:
     """A complete plan that has not been stored yet.
 
-    Neither `findings` nor `observations` is part of the approved content.
+    `findings`, `observations` and `effects` are not part of the approved content.
     """
 
     canonical: bytes
@@ -135,7 +149,8 @@ class PlanDraft:
     confirm: str
     steps: Sequence[StepSpec]
     findings: Sequence[Finding]
-    observations: StepObservations = field(default_factory=dict)
+    observations: StepObservations
+    effects: Effects
 
     @property
     def risks(self) -> list[str]:
@@ -143,29 +158,23 @@ class PlanDraft:
         return _collect_risks(self.steps)
 
 
-def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = True) -> PlanDraft:
-    """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
-    schema_verdict = _assess_schema(proposal_input)
-    reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
+def build_draft(
+    proposal_input: ProposalInput,
+    outline: PlanOutline,
+    steps: list[StepSpec],
+    provider_reads: Sequence[PartReading],
+    findings: list[Finding],
+) -> PlanDraft:
+    """Add the losses and approvers to fully planned steps, and extend `findings`. Raises `ApplicationError`."""
     environment = proposal_input.environment
-    definition, omitted_steps = _select_steps(proposal_input, schema_verdict.migrations, reverted)
-    definition, skipped_checks = skip_url_checks(definition, environment)
-    definition, schema_verdict = _add_schema_repair(proposal_input, definition, schema_verdict)
-    proposal_input = replace(proposal_input, definition=definition)
-
+    definition = outline.definition
+    schema_verdict = outline.schema_verdict
     placeholder_values = build_placeholder_values(proposal_input)
-    provider_reads: list[PartReading] = []  # `plan_step` appends a request for each resource that a step changes
-    steps = [
-        plan_step(environment, step, position, placeholder_values, provider_reads)
-        for position, step in enumerate(definition.steps, start=1)
-    ]
-    add_identity_parameters(provider_reads, (proposal_input.previous, proposal_input.target))
-
-    findings = _check_providers(proposal_input, steps, provider_reads, check_preconditions=check_preconditions)
-    localise_loss_previews(steps, get_organisation_time_zone(proposal_input.requester.organisation))
+    zone = get_organisation_time_zone(proposal_input.requester.organisation)
+    localise_loss_previews(steps, zone)
     repair_step.describe_repair_step(steps, schema_verdict)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
-    warnings = skipped_check_warnings(environment, skipped_checks, moves_traffic=moves_traffic)
+    warnings = skipped_check_warnings(environment, outline.skipped_checks, moves_traffic=moves_traffic)
     production_roles = get_production_roles(environment)  # the connection roles, like "hosting", that reach production
     changes_production = has_changing_step(steps, production_roles)
     if changes_production:
@@ -180,7 +189,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
     assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)
     applicable_steps.validate_toggles(steps)
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
-    losses = _collect_losses(definition, reverted, steps, placeholder_values, schema_verdict.loss)
+    losses = _collect_losses(definition, outline.reverted, steps, placeholder_values, schema_verdict.loss)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirmation_text = environment.service.slug if losses or is_destructive else ""  # approvers must type it
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production, assessments)
@@ -190,7 +199,7 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         "losses": losses,
         "confirm": confirmation_text,
         "steps": steps,
-        "stays": _list_unreverted(proposal_input, reverted, provider_reads, schema_verdict),
+        "stays": _list_unreverted(proposal_input, outline.reverted, provider_reads, schema_verdict),
     }
     # Optional keys are omitted when empty, so that plans without them keep their hash.
     if risks := _collect_risks(steps):
@@ -202,120 +211,16 @@ def build_plan(proposal_input: ProposalInput, *, check_preconditions: bool = Tru
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
     if definition.kind == "rollback" and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
-    _add_playbook_sections(document, proposal_input, [*omitted_steps, *skipped_checks], placeholder_values)
-    canonical = to_canonical_json(document)
-    observations = group_observations(provider_reads)
-    return PlanDraft(canonical, policy_decision, losses, confirmation_text, steps, findings, observations)
-
-
-def _assess_schema(proposal_input: ProposalInput) -> SchemaVerdict:
-    """Check that the older code can run on the current schema. A roll-forward gets an empty verdict."""
-    if proposal_input.definition.kind != "rollback":
-        return SchemaVerdict(proposal_input.target.version)
-    return assess_target(proposal_input.target, proposal_input.previous)
-
-
-def _add_schema_repair(
-    proposal_input: ProposalInput, definition: Definition, verdict: SchemaVerdict
-) -> tuple[Definition, SchemaVerdict]:
-    """Add the repair step if the requester asked for it and there is something to repair."""
-    if not proposal_input.repair_schema or not verdict.repair.repairs:
-        return definition, verdict
-    if proposal_input.automatic or proposal_input.is_unattended_drill:
-        raise ApplicationError("A schema repair cannot run automatically.", code="repair_unavailable")
-    verdict = replace(verdict, steps=predict_database_steps(definition))
-    definition, position = repair_step.add_repair_step(definition, proposal_input.environment, verdict)
-    return definition, replace(verdict, repair_step=position)
-
-
-def _add_playbook_sections(
-    document: PlanDocument,
-    proposal_input: ProposalInput,
-    omitted: Sequence[applicable_steps.OmittedStep],
-    values: Mapping[str, object],
-) -> None:
-    """Add the omitted steps, the follow-up checks and the fallback playbook to the plan, each only if it has any."""
-    definition = proposal_input.definition
-    if omitted:
-        document["left_out"] = applicable_steps.serialize_omitted(omitted)
-    if stage_specs := plan_stages(proposal_input.environment, definition.verification, values):
+    if outline.omitted:
+        document["left_out"] = applicable_steps.serialize_omitted(outline.omitted)
+    if stage_specs := plan_stages(environment, definition.verification, placeholder_values):
         document["verification"] = stage_specs
     if definition.if_it_fails:
         document["if_it_fails"] = definition.if_it_fails
-
-
-def _check_providers(
-    proposal_input: ProposalInput,
-    steps: Sequence[StepSpec],
-    provider_reads: Sequence[PartReading],
-    *,
-    check_preconditions: bool,
-) -> list[Finding]:
-    """Check the target release and the providers' current state, and return the findings for approvers.
-
-    Performs each of `provider_reads` and stores the result on it. Raises if a step cannot run.
-    """
-    environment = proposal_input.environment
-    target = proposal_input.target
-    kind = str(proposal_input.definition.kind)
-    if not proposal_input.is_dry_run:
-        require_available_target(environment, target, kind, steps, proposal_input.reason)
-    target_warnings = list_target_warnings(
-        environment, target, proposal_input.previous, kind, proposal_input.reason, by=proposal_input.requester
-    )
-
-    checked_steps = steps if check_preconditions else ()
-    read_policy = proposal_input.read_policy
-    read_policy.authorise_readings(provider_reads)  # marks those that the requester may not make as skipped
-    # The preconditions run in the background during this block, and their findings are filled in when it ends.
-    with evaluate_preconditions(checked_steps, read_policy) as precondition_findings:
-        other_findings = observe_all(provider_reads, proposal_input.read_timeout_seconds)
-    _require_feasible(provider_reads)
-    other_findings += _list_message_warnings(provider_reads)
-    other_findings += list_next_action_warnings(steps)
-    if proposal_input.revision.playbook.file_deleted_at:
-        other_findings.append({"level": "warning", "text": "This playbook was deleted in Git."})
-    return [*list_runner_warnings(environment, steps), *target_warnings, *precondition_findings, *other_findings]
-
-
-def _list_message_warnings(provider_reads: Sequence[PartReading]) -> list[Finding]:
-    """Warn approvers about each notification step that cannot be sent, unless it already has a finding."""
-    warnings: list[Finding] = []
-    for read in provider_reads:
-        is_message_step = read.spec.get("rendered_when_sent")  # only a message is rendered as late as that
-        if is_message_step and read.skip_reason and not read.findings:
-            warnings.append({"level": "warning", "text": f"Step {read.spec['position']}: {read.skip_reason}"})
-    return warnings
-
-
-def _select_steps(
-    proposal_input: ProposalInput, migrations_since_target: Sequence[AppliedMigration], reverted: RevertedChanges
-) -> StepSelection:
-    """Select the playbook steps whose conditions hold, and add the automatic error rate and tracking issue steps."""
-    environment = proposal_input.environment
-    is_rollback = proposal_input.definition.kind == "rollback"
-    # A roll-forward reverts no migrations. None makes its conditions test those of the live release.
-    reverted_migrations = migrations_since_target if is_rollback else None
-    incident = scope.focus_on(proposal_input.incident, environment)
-    condition_values = applicable_steps.build_condition_facts(
-        incident, proposal_input.previous, proposal_input.inputs, reverted_migrations, reverted
-    )
-    selection = applicable_steps.select_steps(proposal_input.definition, condition_values)
-    definition, omitted = omit_redundant_steps(selection, environment)
-    applicable_steps.require_effective_plan(proposal_input.definition, definition.steps, omitted)
-    definition = add_error_rate_checks(definition, environment)
-    definition = add_tracking_issue_step(definition, environment, migrations_since_target)
-    if proposal_input.is_unattended_drill:
-        definition, omitted_in_drill = DrillSteps(environment).select(definition)
-        omitted += omitted_in_drill
-    return StepSelection(definition, omitted)
-
-
-def _require_feasible(readings: Sequence[PartReading]) -> None:
-    """Raise `StepRejectedError` if a provider reports that a step is impossible or its data loss is unknown."""
-    for reading in readings:
-        if rejection := reading.rejection:
-            raise rejection
+    effects = derive_effects(document, zone)
+    canonical = to_canonical_json(document)
+    observations = group_observations(provider_reads)
+    return PlanDraft(canonical, policy_decision, losses, confirmation_text, steps, findings, observations, effects)
 
 
 def _evaluate_start_policy(
@@ -455,10 +360,8 @@ def _collect_losses(
 
 def _may_revert_code(definition: Definition) -> bool:
     """Return whether the selected steps can bring back older code, to which the reverted releases' losses apply."""
-    reverting = {Operation.ROLL_BACK, Operation.REVERT_PULL_REQUEST, Operation.RESET_BRANCH}
-    return definition.kind == "rollback" and not reverting.isdisjoint(
-        predict_operations(definition, assume_switch=True)
-    )
+    operations = predict_operations(definition, assume_switch=True)
+    return definition.kind == "rollback" and not REVERTING_OPERATIONS.isdisjoint(operations)
 
 
 def _collect_risks(steps: Sequence[StepSpec]) -> list[str]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+import pytest
+
 from apps.accounts import grants
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, SEE, SEE_INTERNAL
 from apps.approvals.models import ApprovalRequest
@@ -69,6 +71,14 @@ def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:
     text = PLAYBOOK.replace('cache.delete_prefix, with: {prefix: "share:"}', "database.restore, with: {}")
     draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
     assert "connection with the database role" in dry_run.simulate(draft, scenario.incident, by=author).error
+
+
+def test_dry_run_reports_follow_up_check_without_a_connection(scenario: Any) -> None:
+    stage = "{title: Later, from_minutes: 0, until_minutes: 5, checks: [{name: Rows, check: {use: errors.error_rate}}]}"
+    author, draft = create_draft(scenario, f"{PLAYBOOK}verification: [{stage}]\n")
+    response = fetch_dry_run(author, draft)
+    assert list_blockers(response) == [("connection_missing", None)]
+    assert [step["position"] for step in response.json()["steps"]] == [1, 2, 3, 4, 5]
 
 
 def test_dry_run_reports_invalid_input_default(scenario: Any) -> None:
@@ -177,3 +187,30 @@ def test_dry_run_is_limited_to_environments_with_internal_access(scenario: Any) 
     assert fetch_dry_run(editor, draft).status_code == 403
     assert sign_in(editor).get(page_url).context["dry_run"] is None
     assert fetch_dry_run(scenario.rae, draft).status_code == 403  # may propose, but not edit playbooks
+
+
+OPTIONAL_SWITCH_PLAYBOOK = (
+    PLAYBOOK.replace('"{target.reference}"}}', '"{target.reference}"}, only_if: inputs.still_live}')
+    + "inputs: {still_live: {title: Still live, kind: yes_no, required: true}}\n"
+)
+
+
+@pytest.mark.parametrize(("still_live", "switches"), [("yes", True), ("no", False)])
+def test_plan_describes_its_target_only_if_it_switches_to_it(scenario: Any, still_live: str, switches: bool) -> None:
+    scenario.environment.deployments.filter(pk=scenario.bad.pk).update(
+        migrations=[{"id": "0042_drop_email", "kind": "destructive", "reversible": False}], env_changes=["API_URL"]
+    )
+    author, draft = create_draft(scenario, OPTIONAL_SWITCH_PLAYBOOK)
+    body = fetch_dry_run(author, draft, input=f"still_live={still_live}").json()
+    plan = body["plan"]
+    claims = {
+        "effect": "release" in [effect["kind"] for effect in body["planned_effects"]],
+        "schema": "schema" in plan,
+        "schema_risk": "schema_risk" in plan,
+        "not_reverted": any("0042_drop_email" in note or "API_URL" in note for note in plan["stays"]),
+        "target_finding": any(scenario.good.version in finding["text"] for finding in body["findings"]),
+    }
+    assert claims == dict.fromkeys(claims, switches)
+    url = f"/rollbacks/dry-runs/{draft.playbook.slug}/?input-still_live={still_live}"
+    assert (scenario.good.version in sign_in(author).get(url).text) is switches
+    assert plan.get("keeps_release", False) is not switches

@@ -12,6 +12,7 @@ from apps.rollbacks.advice.dry_run import DryRun
 from apps.rollbacks.advice.dry_run_issues import IssueLevel
 from apps.rollbacks.advice.step_predictions import StepPrediction
 from apps.rollbacks.api.schemas.base import Verbatim
+from apps.rollbacks.api.schemas.outcomes import PlannedEffect
 from apps.rollbacks.api.schemas.plans import PlanFinding
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import RollbackState
@@ -70,6 +71,7 @@ class DryRunResponse(ResponseSchema):
     previous: str | None = Field(description="The version that would be replaced.")
     target: str | None = Field(description="The version that would be restored.")
     plan: Verbatim[PlanDocument] | None
+    planned_effects: list[PlannedEffect] = Field(description="What the plan does. Empty without a complete plan.")
     approvers: Annotated[str, Formerly("who_must_agree")] = Field(description="The required approvers.")
     expected_seconds: Annotated[float, Formerly("usual_seconds")] = Field(description="The estimated duration.")
     findings: list[PlanFinding]
@@ -84,6 +86,7 @@ class DryRunResponse(ResponseSchema):
             previous=dry_run.previous.version if dry_run.previous else None,
             target=dry_run.target.version if dry_run.target else None,
             plan=dry_run.plan,
+            planned_effects=[PlannedEffect.model_validate(effect) for effect in dry_run.effects],
             approvers=dry_run.approvers,
             expected_seconds=dry_run.estimated_duration.total_seconds(),
             findings=[PlanFinding.model_validate(finding) for finding in dry_run.findings],

@@ -19,14 +19,16 @@ from apps.approvals.voters.voters import list_open_slots
 from apps.deployments.models import Environment
 from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
+from apps.rollbacks.api.schemas.outcomes import PlannedEffect
 from apps.rollbacks.api.schemas.plans import RollbackDeployment, RollbackPlaybook
 from apps.rollbacks.api.schemas.rollbacks import RollbackSummaryResponse
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 
 MEMBER_RELATIONS = (
-    *("service", "environment__live", "target", "previous"),
+    *("service", "environment__live", "target", "previous", "plan", "organisation"),
     *("approval_request", "revision__playbook", "group__joint_approval"),
 )
 MEMBER_PREFETCHES = ("approval_request__slots", "approval_request__votes__person")
@@ -183,6 +185,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
     requester: str = Field(description="The requester's email address.")
     pause_requested: bool
     can_continue: bool = Field(description="Whether the next stage can be started although this one did not succeed.")
+    planned_effects: list[PlannedEffect] = Field(description="The members' effects, each listed once.")
     losses: list[str]
     risks: list[str]
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
@@ -199,12 +202,16 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
         requests = [member.approval_request for member in members]
         losses = [loss for request in requests for loss in request.losses]
         risks = [risk for request in requests for risk in request.risks]
+        effects = {
+            (effect.kind, effect.summary): effect for member in members for effect in get_planned_effects(member)
+        }
         confirmation_texts = {request.confirm for request in requests if request.confirm}
         return cls(
             **dict(RollbackGroupSummaryResponse.from_model(status.group)),
             requester=status.group.requester.email,
             pause_requested=status.group.pause_requested,
             can_continue=bool(permissions.can_continue(status)),
+            planned_effects=[PlannedEffect.model_validate(effect) for effect in effects.values()],
             losses=list(dict.fromkeys(losses)),
             risks=list(dict.fromkeys(risks)),
             confirm=", ".join(sorted(confirmation_texts)),

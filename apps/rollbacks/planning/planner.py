@@ -1,0 +1,258 @@
+"""Plans a playbook's steps for a proposal, a preview or a dry run.
+
+Read-only, but it calls providers, so it must run outside a transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field, replace
+from typing import NamedTuple
+
+from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.deployments.models import Environment
+from apps.incidents import scope
+from apps.playbooks.definition.effects import predict_operations
+from apps.playbooks.definition.placeholders import iter_nested_names
+from apps.playbooks.definition.playbook import ActionStep, CheckStep, Step
+from apps.rollbacks.planning import applicable_steps, repair_step
+from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
+from apps.rollbacks.planning.builder import (
+    REVERTING_OPERATIONS,
+    PlanDraft,
+    PlanOutline,
+    ProposalInput,
+    build_draft,
+    build_placeholder_values,
+)
+from apps.rollbacks.planning.effects import switches_release
+from apps.rollbacks.planning.error_limit import add_error_rate_checks
+from apps.rollbacks.planning.next_actions import list_next_action_warnings
+from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning.preconditions import evaluate_preconditions
+from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations, observe_all
+from apps.rollbacks.planning.public_url import skip_url_checks
+from apps.rollbacks.planning.redundant_steps import omit_redundant_steps
+from apps.rollbacks.planning.release_identity import add_identity_parameters
+from apps.rollbacks.planning.runner_availability import list_runner_warnings
+from apps.rollbacks.planning.schema_compatibility import (
+    SchemaVerdict,
+    add_tracking_issue_step,
+    assess_target,
+    predict_database_steps,
+)
+from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
+from apps.rollbacks.planning.target_check import list_target_warnings, require_available_target
+from apps.rollbacks.planning.unattended_steps import DrillSteps
+from apps.rollbacks.stored_types import Finding
+
+
+class PlanProblem(NamedTuple):
+    """A reason for which a proposal is refused. `code` classifies it in a dry run."""
+
+    error: ApplicationError
+    code: str = "plan_rejected"
+    position: int | None = None
+
+
+class UnresolvedStep(NamedTuple):
+    """A step that could not be planned, and why."""
+
+    position: int
+    name: str
+    reason: str
+    is_blocked: bool = True  # False if it only lacks a value that a proposal would supply
+
+
+@dataclass
+class PlanResult:
+    """The steps that could be planned, and the problems. `draft` is None after a problem, or if a value is unknown."""
+
+    reports_all: bool = False
+    draft: PlanDraft | None = None
+    problems: list[PlanProblem] = field(default_factory=list)
+    steps: list[StepSpec] = field(default_factory=list)
+    unresolved: list[UnresolvedStep] = field(default_factory=list)
+    omitted: list[applicable_steps.OmittedStep] = field(default_factory=list)
+    readings: list[PartReading] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+
+    @property
+    def observations(self) -> StepObservations:
+        return group_observations(self.readings)
+
+    def require_draft(self) -> PlanDraft:
+        """Return the complete plan, or raise the error of the first problem."""
+        if self.problems:
+            raise self.problems[0].error
+        assert self.draft is not None
+        return self.draft
+
+    def add_problem(self, problem: PlanProblem) -> None:
+        if not self.reports_all:
+            raise problem.error
+        self.problems.append(problem)
+
+
+def build_plan(
+    proposal_input: ProposalInput, *, check_preconditions: bool = True, report_all: bool = False
+) -> PlanResult:
+    """Plan a run. Planning stops at the first problem and returns only that, unless `report_all` is set."""
+    result = PlanResult(reports_all=report_all)
+    try:
+        outline = _build_outline(result, proposal_input)
+        proposal_input = replace(proposal_input, definition=outline.definition)
+        _plan_steps(result, proposal_input)
+        can_complete = not result.problems and not proposal_input.unknown_names
+        result.findings += list_runner_warnings(proposal_input.environment, result.steps)
+        if can_complete:
+            result.findings += _check_target(result, proposal_input, outline)
+        _read_providers(result, proposal_input, check_preconditions=check_preconditions and can_complete)
+        if can_complete and not result.problems:
+            result.draft = build_draft(proposal_input, outline, result.steps, result.readings, result.findings)
+    except ApplicationError as error:
+        if not report_all:
+            return PlanResult(problems=[PlanProblem(error)])
+        result.problems.append(PlanProblem(error))
+    return result
+
+
+def select_steps(proposal_input: ProposalInput) -> PlanOutline:
+    """Select the steps whose conditions hold, or depend on a value that is not known yet. Calls no provider."""
+    playbook = proposal_input.definition
+    environment = proposal_input.environment
+    previous = proposal_input.previous
+    target = proposal_input.target if proposal_input.has_target else None
+    verdict = empty_verdict = SchemaVerdict(proposal_input.target.version)
+    migrations = None  # without a rollback target, conditions test the migrations of the live release
+    if target and playbook.kind == "rollback":
+        verdict = assess_target(target, previous)
+        migrations = verdict.migrations
+    reverted = get_reverted_changes(previous, target)
+    incident = scope.focus_on(proposal_input.incident, environment)
+    facts = applicable_steps.build_condition_facts(incident, previous, proposal_input.inputs, migrations, reverted)
+
+    unknown_names = proposal_input.unknown_names
+    steps = tuple(
+        replace(step, only_if=tuple(test for test in step.only_if if test.qualified_fact not in unknown_names))
+        for step in playbook.steps
+    )
+    selection = applicable_steps.select_steps(replace(playbook, steps=steps), facts)
+    definition, omitted = omit_redundant_steps(selection, environment)
+    omits_switch = (
+        bool(omitted)
+        and REVERTING_OPERATIONS.isdisjoint(predict_operations(definition))
+        and switches_release(playbook, environment)
+        and not switches_release(definition, environment)
+    )
+    if omits_switch:  # the live release stays, so nothing is reverted and the target's schema does not matter
+        return PlanOutline(definition, omitted, empty_verdict, RevertedChanges(), omits_switch=True)
+    return PlanOutline(definition, omitted, verdict, reverted)
+
+
+def _build_outline(result: PlanResult, proposal_input: ProposalInput) -> PlanOutline:
+    """Select the playbook's steps, and add the error rate, tracking issue and schema repair steps."""
+    environment = proposal_input.environment
+    outline = select_steps(proposal_input)
+    verdict = outline.schema_verdict
+    result.omitted = list(outline.omitted)
+    try:
+        applicable_steps.require_effective_plan(proposal_input.definition, outline.definition.steps, outline.omitted)
+    except InvalidInputError as error:
+        result.add_problem(PlanProblem(error))
+    definition = add_error_rate_checks(outline.definition, environment)
+    definition = add_tracking_issue_step(definition, environment, verdict.migrations)
+    if proposal_input.is_unattended_drill:
+        definition, omitted_in_drill = DrillSteps(environment).select(definition)
+        result.omitted += omitted_in_drill
+    try:
+        definition, skipped_checks = skip_url_checks(definition, environment)
+    except InvalidInputError as error:
+        result.add_problem(PlanProblem(error, error.code))
+        skipped_checks = []
+    result.omitted += skipped_checks
+
+    if proposal_input.repair_schema and verdict.repair.repairs:
+        if proposal_input.automatic or proposal_input.is_unattended_drill:
+            raise ApplicationError("A schema repair cannot run automatically.", code="repair_unavailable")
+        verdict = replace(verdict, steps=predict_database_steps(definition))
+        definition, position = repair_step.add_repair_step(definition, environment, verdict)
+        verdict = replace(verdict, repair_step=position)
+    return replace(
+        outline, definition=definition, omitted=result.omitted, schema_verdict=verdict, skipped_checks=skipped_checks
+    )
+
+
+def _plan_steps(result: PlanResult, proposal_input: ProposalInput) -> None:
+    """Add each step to `result`, with the provider reads that it needs, or record why it cannot be planned."""
+    environment = proposal_input.environment
+    values = build_placeholder_values(proposal_input)
+    for position, step in enumerate(proposal_input.definition.steps, start=1):
+        unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step)))
+        if unknown_names and not _lacks_connection(step, environment):
+            placeholders = ", ".join("{" + name + "}" for name in sorted(unknown_names))
+            reason = f"The step needs a value for {placeholders}."
+            result.unresolved.append(UnresolvedStep(position, step.name, reason, is_blocked=False))
+        else:
+            _plan_step(result, environment, step, position, values)
+    for stage in proposal_input.definition.verification:
+        for check in stage.checks:
+            if _lacks_connection(check, environment):  # records the problem; `build_draft` plans the other checks
+                _plan_step(result, environment, check, FOLLOW_UP_POSITION, values)
+    target = proposal_input.target if proposal_input.has_target else None
+    add_identity_parameters(result.readings, (proposal_input.previous, target))
+
+
+def _plan_step(
+    result: PlanResult, environment: Environment, step: Step, position: int, values: Mapping[str, object]
+) -> None:
+    readings: list[PartReading] = []
+    try:
+        spec = plan_step(environment, step, position, values, readings)
+    except InvalidInputError as error:
+        code = error.code if error.code == "credentials_unreadable" else "step_invalid"
+        if _lacks_connection(step, environment):
+            code = "connection_missing"
+        result.add_problem(PlanProblem(error, code, position or None))
+        if position != FOLLOW_UP_POSITION:
+            result.unresolved.append(UnresolvedStep(position, step.name, error.message))
+        return
+    if position != FOLLOW_UP_POSITION:
+        result.steps.append(spec)
+        result.readings += readings
+
+
+def _lacks_connection(step: Step, environment: Environment) -> bool:
+    role = step.role if isinstance(step, ActionStep) else step.check.role if isinstance(step, CheckStep) else ""
+    return bool(role) and role not in environment.connected_roles
+
+
+def _check_target(result: PlanResult, proposal_input: ProposalInput, outline: PlanOutline) -> list[Finding]:
+    """Return the findings about the target release. Raises if a proposal's target is no longer available."""
+    environment = proposal_input.environment
+    previous = proposal_input.previous
+    target = previous if previous and outline.omits_switch else proposal_input.target
+    kind = str(proposal_input.definition.kind)
+    if not proposal_input.is_dry_run:
+        require_available_target(environment, target, kind, result.steps, proposal_input.reason)
+    return list_target_warnings(environment, target, previous, kind, proposal_input.reason, by=proposal_input.requester)
+
+
+def _read_providers(result: PlanResult, proposal_input: ProposalInput, *, check_preconditions: bool) -> None:
+    """Read the current state of what each step changes. Records the findings, and the steps that a provider rejects."""
+    read_policy = proposal_input.read_policy
+    read_policy.authorise_readings(result.readings)  # marks those that the requester may not make as skipped
+    # The preconditions run in the background during this block, and their findings are filled in when it ends.
+    with evaluate_preconditions(result.steps if check_preconditions else (), read_policy) as precondition_findings:
+        provider_findings = observe_all(result.readings, proposal_input.read_timeout_seconds)
+    result.findings += precondition_findings + provider_findings
+    for reading in result.readings:
+        if rejection := reading.rejection:
+            result.add_problem(PlanProblem(rejection, "step_rejected", rejection.position))
+        is_message_step = reading.spec.get("rendered_when_sent")  # only a message is rendered as late as that
+        if is_message_step and reading.skip_reason and not reading.findings:
+            text = f"Step {reading.spec['position']}: {reading.skip_reason}"
+            result.findings.append({"level": "warning", "text": text})
+    result.findings += list_next_action_warnings(result.steps)
+    if proposal_input.revision.playbook.file_deleted_at:
+        result.findings.append({"level": "warning", "text": "This playbook was deleted in Git."})
