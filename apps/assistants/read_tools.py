@@ -12,6 +12,8 @@ from django.urls import reverse
 from django.utils import timezone
 from pydantic import Field
 
+from apps.playbooks.definition.effects import EffectKind
+from apps.rollbacks.api.schemas.rollbacks import RollbackBase
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
@@ -51,11 +53,11 @@ INCIDENT_DETAILS = ("summary", "resolved_at", "externally_visible", "commander",
 EVENT_FIELDS = ("occurred_at", "kind", "text")
 RELEASE_FIELDS = ("version", "reference", "commit", "deployed_at", "live", "target_status", "summary")
 RELEASE_DETAILS = ("author", "verification", "flags", "migrations", "migrations_reported", "env_changes", "losses")
-ROLLBACK_FIELDS = ("reference", "state", "service", "environment", "target", "html_url")
-ROLLBACK_DETAILS = ("previous", "playbook", "requester", "reason", "losses", "risks", "findings")
+ROLLBACK_FIELDS = ("reference", "state", "service", "environment", "planned_effects", "html_url")
+ROLLBACK_DETAILS = ("effect_results", "previous", "playbook", "requester", "reason", "losses", "risks", "findings")
 APPROVAL_FIELDS = ("required", "given", "expires_at", "needs_confirmation", "via_assistant")
 STEP_FIELDS = ("position", "name", "state", "message")
-DRY_RUN_FIELDS = ("error", "previous", "target", "approvers", "expected_seconds", "issues", "findings", "steps")
+DRY_RUN_FIELDS = ("error", "previous", "planned_effects", "approvers", "expected_seconds", "issues", "findings", "steps")
 
 
 class PageArguments(Arguments):
@@ -111,7 +113,7 @@ def get_incident(request: Request, arguments: IncidentArguments) -> Fields:
         listing = rollbacks_api.RollbackListing.model_validate({"incident": str(incident.pk)})
         page = rollbacks_api.list_rollbacks(_with_cursor(request, ""), listing)
         fields["needs_confirmation"] = incident.needs_confirmation
-        fields["rollbacks"] = [select_fields(item, ROLLBACK_FIELDS) for item in page.items]
+        fields["rollbacks"] = [_select_with_target(item, ROLLBACK_FIELDS) for item in page.items]
     return fields
 
 
@@ -207,7 +209,7 @@ def dry_run_rollback(request: Request, arguments: DryRunArguments) -> Fields:
         **subject,
         "losses": simulation.plan["losses"] if simulation.plan else None,
         "risks": simulation.plan.get("risks", []) if simulation.plan else None,
-        **select_fields(DryRunResponse.from_dry_run(simulation), ("planned_effects", *DRY_RUN_FIELDS)),
+        **_select_with_target(DryRunResponse.from_dry_run(simulation), DRY_RUN_FIELDS),
     }
 
 
@@ -216,7 +218,7 @@ def _preview_proposal(request: Request, incident: Incident, revision: Revision, 
     proposal_input, draft = references.prepare_proposal(request, incident, incident.environment, revision, arguments)
     return {
         "previous": proposal_input.previous.version if proposal_input.previous else None,
-        "target": proposal_input.target.version,
+        **({"target": proposal_input.target.version} if draft.effects.release else {}),
         "planned_effects": [{"kind": effect.kind, "summary": effect.summary} for effect in draft.effects],
         "approvers": draft.policy_decision.explanation,
         "losses": draft.losses,
@@ -226,8 +228,14 @@ def _preview_proposal(request: Request, incident: Incident, revision: Revision, 
     }
 
 
+def _select_with_target(response: RollbackBase | DryRunResponse, names: tuple[str, ...]) -> Fields:
+    """Return the named fields, and the target if the plan switches the release."""
+    has_target = any(effect.kind == EffectKind.RELEASE for effect in response.planned_effects)
+    return select_fields(response, (*names, "target") if has_target else names)
+
+
 def get_rollback(request: Request, arguments: RollbackArguments) -> Fields:
-    """Read a rollback's state, data loss, risks, approvals and steps."""
+    """Read a rollback's state, effects, data loss, risks, approvals and steps."""
     rollback = references.get_by_reference(request, Rollback.objects.all(), "RB", arguments.rollback)
     return describe_rollback(request, rollback)
 
@@ -235,7 +243,7 @@ def get_rollback(request: Request, arguments: RollbackArguments) -> Fields:
 def describe_rollback(request: Request, rollback: Rollback) -> Fields:
     response = rollbacks_api.get_rollback(request, str(rollback.pk))
     return {
-        **select_fields(response, ROLLBACK_FIELDS + ROLLBACK_DETAILS),
+        **_select_with_target(response, ROLLBACK_FIELDS + ROLLBACK_DETAILS),
         "approvals": {"state": rollback.approval_request.state, **select_fields(response.approvals, APPROVAL_FIELDS)},
         "steps": [select_fields(step, STEP_FIELDS) for step in response.steps],
     }

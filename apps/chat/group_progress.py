@@ -12,12 +12,13 @@ from apps.approvals.rules.slots import join_names
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 
-MEMBER_FIELDS = ("approval_request", "environment__service", "environment__live", "target")
+MEMBER_FIELDS = ("approval_request", "environment__service", "environment__live", "target", "plan", "organisation")
 
 
 def load_status(group: RollbackGroup) -> GroupStatus:
@@ -72,11 +73,13 @@ def describe_stages(status: GroupStatus, visibility: Visibility) -> list[str]:
 
 
 def _describe_member(member: Rollback, status: GroupStatus) -> str:
-    """Describe one rollback of a group by its planned version change, or by its state and live version."""
+    """Describe one rollback of a group by its planned change, or by its state and live version."""
     live_release = member.environment.live
     version = live_release.version if live_release else "an unknown version"
     if member.state == RollbackState.AWAITING_APPROVAL:
-        return f"({version} → {member.target.version})"
+        effects = get_planned_effects(member)
+        switches_only = effects.main == (effects.release,)
+        return f"({version} → {member.target.version})" if switches_only else f"({effects.summary})"
     label = "not started" if member in status.waiting else member.get_state_display().lower()
     # A rollback that called the provider but has not succeeded may have changed the version since it was last read.
     has_called_provider = member.first_call_at is not None

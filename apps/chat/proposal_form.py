@@ -29,6 +29,7 @@ from apps.rollbacks import proposals
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import (
@@ -83,11 +84,12 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     # The selected playbook comes first, so that truncation cannot drop it.
     options = [(selected.slug, selected.name)]
     options += [(playbook.slug, playbook.name) for playbook, _definition in playbooks if playbook.slug != selected.slug]
+    has_target = needs_target(definition, incident.environment)
     fields = (
         FormField(
             "playbook", "Playbook", FieldKind.SELECT, initial=selected.slug, options=tuple(options[:MAX_OPTIONS])
         ),
-        *_iter_target_fields(person, incident, values),
+        *(_iter_target_fields(person, incident, values) if has_target else ()),
         *(_build_input_field(declaration, values) for declaration in definition.inputs),
     )
 
@@ -99,7 +101,9 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
         f"Full form with a preview of the steps: {settings.BASE_URL}{reverse('rollbacks:new')}?incident={incident.pk}",
     )
     introduction = "\n".join(line for line in lines if line)
-    form_context = {"incident": str(incident.pk), "playbook": selected.slug}
+    form_context = {"incident": str(incident.pk), "playbook": selected.slug} | (
+        {} if has_target else {"no_target": "1"}
+    )
     return Form(PROPOSAL_FORM, title=TITLE, submit_label=TITLE, fields=fields, text=introduction, context=form_context)
 
 
@@ -114,8 +118,8 @@ def _describe_suggestion(person: Person, incident: Incident) -> str:
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
     """Validate the proposal, or show the form again if the user switched to a playbook that has its own inputs."""
     incident, playbook, definition = _resolve_selection(person, submission)
-    initial_playbook_slug = submission.context.get("playbook")
-    if definition.inputs and playbook.slug != initial_playbook_slug:
+    lacks_target = "no_target" in submission.context and needs_target(definition, incident.environment)
+    if (definition.inputs or lacks_target) and playbook.slug != submission.context.get("playbook"):
         notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
         return build_proposal_form(person, incident, submission.values, notice)
     proposals.validate_inputs(definition, _read_inputs(definition, submission.values))

@@ -6,9 +6,10 @@ help, or whose metrics lag, therefore never leads to a second one.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q
@@ -34,7 +35,9 @@ from apps.health.models import PUBLIC_URL_SOURCE
 from apps.health.source_changes import find_last_change
 from apps.incidents import scope
 from apps.incidents.models import Incident, Severity
+from apps.playbooks.definition.effects import EffectKind
 from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.library import get_definition
 from apps.playbooks.views.presenters import describe_trigger
 from apps.releases.dependencies import check_databases
 from apps.releases.targets.candidates import resolve_target
@@ -44,6 +47,7 @@ from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import find_suggestion_finding, require_matching_default
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.stored_types import Finding
@@ -88,11 +92,11 @@ def handle_met_trigger(
         return None
     try:
         watch.environment = host_polling.poll_now(environment)  # refresh which release is live
-        # `text=None` selects the default target: the latest eligible release from before the incident.
-        target = resolve_target(watch.environment, text=None, before=incident.started_at, allow_unverified=False)
+        # The default target is the latest eligible release from before the incident.
+        resolve = partial(resolve_target, watch.environment, None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
         return _propose_rollback(
-            watch, incident, target, description, involved_people, allow_auto_start=allow_auto_start
+            watch, incident, resolve, description, involved_people, allow_auto_start=allow_auto_start
         )
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
@@ -147,9 +151,9 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
 
     involved_people = conflict_of_interest.find_involved_in_verification(watch)
     try:
-        target = resolve_failure_target(watch.environment, incident, allow_unverified=False)
+        resolve = partial(resolve_failure_target, watch.environment, incident, allow_unverified=False)
         doubt = _describe_doubt(watch.environment, failure)
-        return _propose_rollback(watch, incident, target, description, involved_people, doubt=doubt)
+        return _propose_rollback(watch, incident, resolve, description, involved_people, doubt=doubt)
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
         return None
@@ -210,7 +214,7 @@ def _get_skip_reason(environment: Environment, since: datetime) -> str:
 def _propose_rollback(
     watch: Watch,
     incident: Incident,
-    target: Deployment,
+    resolve_default_target: Callable[[], Deployment],
     description: str,
     involved_people: Mapping[str, str],
     *,
@@ -223,12 +227,15 @@ def _propose_rollback(
     They cannot be its only approver. `doubt` is a reason to wait for a person. Return None if another worker proposed
     the rollback first, or is still reading the database; the next poll then tries again.
     """
-    require_matching_default(scope.focus_on(incident, watch.environment), target)
+    revision = watch.playbook.published
+    assert revision is not None  # only a published playbook has triggers
+    target = watch.environment.live
+    if target is None or needs_target(get_definition(revision), watch.environment):
+        target = resolve_default_target()
+        require_matching_default(scope.focus_on(incident, watch.environment), target)
     if not check_databases(watch.environment):
         return None
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
-    revision = watch.playbook.published
-    assert revision is not None  # only a published playbook has triggers
     # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
     requester = pre_approval.approval_request.requester if pre_approval else watch.person
     proposal_input, draft = proposals.prepare(
@@ -263,7 +270,8 @@ def _describe_other_cause(proposal_input: ProposalInput, draft: PlanDraft) -> st
     suggestion = find_suggestion_finding(draft.findings)
     if suggestion and suggestion["level"] != "ok":
         return suggestion["text"]
-    if proposal_input.target.has_same_release(proposal_input.previous):
+    may_restore_configuration = draft.effects.release or draft.effects.find(EffectKind.CONFIGURATION)
+    if may_restore_configuration and proposal_input.target.has_same_release(proposal_input.previous):
         return "It restores an earlier configuration, which may include a password that has been rotated."
     return ""
 

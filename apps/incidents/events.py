@@ -61,10 +61,10 @@ NOTE_BACKDATED = register_event_kind("incident.recalled", "{actor} added a backd
 NOTE_CORRECTED = register_event_kind("incident.note_corrected", "{actor} edited a note: {note}")
 FILES_ADDED = register_event_kind("incident.files_added", "{actor} attached files to a note: {names}")
 CLOSED = register_event_kind("incident.closed", "{actor} closed the incident{because}")
-RECOVERY_STARTED = register_event_kind("incident.recovery_begun", "A change is being rolled back", "stakeholder")
-RECOVERY_HALTED = register_event_kind("incident.recovery_halted", "The rollback stopped: {reason}")
+RECOVERY_STARTED = register_event_kind("incident.recovery_begun", "A fix is being applied", "stakeholder")
+RECOVERY_HALTED = register_event_kind("incident.recovery_halted", "Mitigation stopped: {reason}")
 MONITORING_STARTED = register_event_kind(
-    "incident.monitored", "The change has been rolled back, and the service is being monitored", "stakeholder"
+    "incident.monitored", "A fix has been applied, and the service is being monitored", "stakeholder"
 )
 RESOLVED_WHILE_UNHEALTHY = register_event_kind(
     "incident.resolved_anyway", "{actor} resolved the incident while a threshold was exceeded: {broken}"

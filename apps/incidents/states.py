@@ -19,7 +19,7 @@ class IncidentState(TextChoices):
 
     INVESTIGATING = "investigating", "Investigating"
     IDENTIFIED = "identified", "Identified"
-    ROLLING_BACK = "rolling_back", "Rolling back"
+    ROLLING_BACK = "rolling_back", "Mitigating"
     MONITORING = "monitoring", "Monitoring"
     RESOLVED = "resolved", "Resolved"
 

@@ -24,6 +24,7 @@ from apps.deployments.models import Deployment, Environment, EnvironmentConnecti
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in
+from apps.playbooks.definition.effects import EffectKind, predict_kinds
 from apps.playbooks.definition.guidance import Recovery
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.definition.vocabulary import DataLoss, PlaybookKind
@@ -172,14 +173,11 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
     """Return a sort key that puts the best default playbook first. Earlier elements take priority."""
     is_tailored = bool(definition.fits.organisations or definition.fits.services)  # rather than a generic playbook
     recovery = definition.recovery or Recovery()
-    uses_hosting_rollback = any(
-        isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps
-    )
     minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
     return (  # False sorts before True
         not is_tailored,
         recovery.data_loss != DataLoss.NEVER,
-        not uses_hosting_rollback,
+        EffectKind.RELEASE not in predict_kinds(definition),
         minutes,
         -len(definition.steps),  # a tie goes to the playbook with more steps
     )
@@ -188,7 +186,7 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
 def can_replace_deleted(definition: Definition) -> bool:
     """Return True if the playbook may be preferred to one deleted in Git: it switches releases without data loss."""
     recovery = definition.recovery or Recovery()
-    return not definition.keeps_release and recovery.data_loss == DataLoss.NEVER
+    return EffectKind.RELEASE in predict_kinds(definition) and recovery.data_loss == DataLoss.NEVER
 
 
 def list_published(organisation_id: UUID) -> list[PublishedPlaybook]:

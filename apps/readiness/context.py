@@ -30,6 +30,7 @@ from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.advice.plan_preview import PlanPreview, build_anonymous_requester, preview_plan
 from apps.rollbacks.planning import available_playbooks
+from apps.rollbacks.planning.effects import needs_target
 
 HOST_TIMEOUT_SECONDS = 10.0
 
@@ -84,10 +85,10 @@ class CheckContext:
         """An unsaved incident that starts now."""
         return dry_run.build_incident(self.environment, by=self.requester, now=self.now)
 
-    @property
+    @cached_property
     def keeps_release(self) -> bool:
         """Whether the playbook leaves the live release in place, and so needs no target."""
-        return bool(self.definition and self.definition.keeps_release and self.environment.live)
+        return bool(self.definition and self.environment.live and not needs_target(self.definition, self.environment))
 
     @property
     def needs_download(self) -> bool:

@@ -21,6 +21,7 @@ from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import Resolution
 from apps.releases.marking import get_known_bad_reason
 from apps.releases.verdicts import KNOWN_BAD, Verdict
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.freeze_exemptions import is_exempt
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES
@@ -237,11 +238,8 @@ def check_forward_fix_in_progress(
 ) -> list[ScopedText]:
     """Block other releases while a forward fix is being deployed and monitored."""
     runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
-    runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
-    runs_of_other_releases = (
-        run for run in runs if not run.target or not lookup.is_release(run.target, version, commit)
-    )
-    run = next(runs_of_other_releases, None)
+    runs = runs.select_related("revision__playbook", "target__environment", "plan", "organisation").order_by("pk")
+    run = next((run for run in runs if not _deploys_release(run, version, commit)), None)
     if run is None or run.approved_at is None:  # an active run is always approved; the second test narrows the type
         return []
     reason = (
@@ -249,6 +247,12 @@ def check_forward_fix_in_progress(
         f"UTC ({run.revision.playbook.name}). Other releases are blocked until the run ends."
     )
     return [ScopedText(reason, get_scope(environment))]
+
+
+def _deploys_release(run: Rollback, version: str, commit: str) -> bool:
+    """A hotfix's target is only a stand-in: it is the release that the hotfix replaces."""
+    has_target = run.target_id != run.previous_id or get_planned_effects(run).release is not None
+    return has_target and lookup.is_release(run.target, version, commit)
 
 
 CHECKS: tuple[GateCheck, ...] = (

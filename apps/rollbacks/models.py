@@ -179,7 +179,7 @@ class Rollback(OrganisationRow):
         ordering = ["-proposed_at"]
 
     def __str__(self) -> str:
-        return f"{self.service} → {self.target}"
+        return self.reference
 
     @property
     def reference(self) -> str:

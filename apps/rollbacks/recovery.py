@@ -1,4 +1,4 @@
-"""Moves an incident out of the "rolling back" state when the last of its rollbacks ends."""
+"""Moves an incident out of the ROLLING_BACK state when the last of its rollbacks ends."""
 
 from __future__ import annotations
 

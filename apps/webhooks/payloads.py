@@ -26,6 +26,8 @@ from apps.paging import events as paging
 from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
+from apps.rollbacks.api.schemas.outcomes import PlannedEffect
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups import events as groups
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
@@ -134,7 +136,8 @@ class RollbackEventData(EventData):
     service: str
     environment: str
     previous_version: str | None
-    target_version: str
+    target_version: str = Field(description="Only a stand-in unless there is an effect of kind `release`.")
+    planned_effects: list[PlannedEffect] = Field(description="What the plan does, most serious first.")
     incident_id: UUID
     via_assistant: bool
     group_id: UUID | None = Field(description="The coordinated rollback that this run is part of.")
@@ -143,7 +146,7 @@ class RollbackEventData(EventData):
     @classmethod
     def from_event(cls, event: Event) -> Self:
         runs = Rollback.objects.select_related("service", "environment", "previous", "target", "approval_request")
-        run = runs.get(pk=event.subject_id)
+        run = runs.select_related("plan", "organisation").get(pk=event.subject_id)
         return cls(
             id=run.pk,
             reference=run.reference,
@@ -153,6 +156,7 @@ class RollbackEventData(EventData):
             environment=run.environment.name,
             previous_version=run.previous.version if run.previous else None,
             target_version=run.target.version,
+            planned_effects=[PlannedEffect.model_validate(effect) for effect in get_planned_effects(run)],
             incident_id=run.incident_id,
             via_assistant=run.approval_request.via_assistant,
             group_id=run.group_id,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from rollback_portal.client.api_client import PortalClient, UsageError
-from rollback_portal.client.impact import iter_impact_lines, iter_plan_lines
+from rollback_portal.client.impact import format_effects, iter_impact_lines, iter_plan_lines
 from rollback_portal.client.resources import Approvable, GroupMember, GroupStage, LiveRelease, Rollback, RollbackGroup
 from rollback_portal.client.terminal import format_time, sanitise
 from rollback_portal.distribution import format_command
@@ -113,7 +113,9 @@ def iter_review_lines(portal: PortalClient, group: RollbackGroup) -> Iterator[st
 
 def _format_member(stage: GroupStage, member: GroupMember) -> str:
     location = f"{member['service']} {member['environment']}"
-    return f"Stage {stage['number']}  {member['reference']}  {location} to {member['target']['version']}"
+    effects = format_effects(member)
+    change = f"{effects} on {location}" if effects else f"{location} to {member['target']['version']}"
+    return f"Stage {stage['number']}  {member['reference']}  {change}"
 
 
 def format_live_release(release: LiveRelease | None) -> str:

@@ -4,10 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from rollback_portal.client.resources import CodeChanges, DependentService, Rollback, SchemaRepair
+from rollback_portal.client.resources import CodeChanges, DependentService, GroupMember, Rollback, SchemaRepair
 from rollback_portal.client.terminal import format_time, sanitise
 
 MAX_LISTED_CHANGES = 10  # per direction
+
+
+def format_effects(run: Rollback | GroupMember) -> str:
+    """Return what the run does, or "" if its target names it: a release switch, or any run of an older portal."""
+    effects = run.get("planned_effects")
+    if effects is None or (effects and effects[0]["kind"] == "release"):
+        return ""
+    main_effects = [effect for effect in effects if effect["kind"] != "other"] or effects
+    return ". ".join(effect["summary"] for effect in main_effects) or "Make no changes"
 
 
 def iter_impact_lines(rollback: Rollback) -> Iterator[str]:

@@ -176,6 +176,12 @@ class SchemaVerdict(TypedDict):
     repair: NotRequired[SchemaRepair]
 
 
+class Effect(TypedDict):
+    kind: str
+    summary: str
+    result: NotRequired[str]  # only in `effect_results`
+
+
 class Rollback(Approvable):
     reference: str
     kind: str
@@ -185,6 +191,8 @@ class Rollback(Approvable):
     service_name: NotRequired[str]
     environment: str
     target: Versioned
+    planned_effects: NotRequired[list[Effect]]
+    effect_results: NotRequired[list[Effect]]
     configuration_only: NotRequired[bool]
     approvals: Approvals
     steps: list[Step]
@@ -205,6 +213,7 @@ class GroupMember(TypedDict):
     service: str
     environment: str
     target: Versioned
+    planned_effects: NotRequired[list[Effect]]
     serving: LiveRelease | None
 
 

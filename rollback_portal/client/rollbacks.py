@@ -10,7 +10,7 @@ from typing import Any, TypedDict
 
 from rollback_portal.client import groups, lookup
 from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
-from rollback_portal.client.impact import iter_impact_lines, iter_plan_lines
+from rollback_portal.client.impact import format_effects, iter_impact_lines, iter_plan_lines
 from rollback_portal.client.resources import (
     ApprovalRequest,
     Approvals,
@@ -179,6 +179,8 @@ def format_title(rollback: Rollback) -> str:
     verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
     service_name = rollback.get("service_name", rollback["service"])  # older servers send only the slug
     location = f"{service_name} {rollback['environment']}"
+    if effects := format_effects(rollback):
+        return sanitise(f"{rollback['reference']}  {effects} on {location}")
     suffix = " (configuration only)" if rollback.get("configuration_only") else ""
     return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}{suffix}")
 

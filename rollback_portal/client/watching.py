@@ -114,7 +114,7 @@ class WatchTarget:
         return True
 
     def format_status_lines(self) -> list[str]:
-        state = self.incident["state"].replace("_", " ")
+        state = "mitigating" if self.incident["state"] == "rolling_back" else self.incident["state"]
         lines = [f"{lookup.format_incident(self.incident)} ({state})"]
         if self.rollback is None:
             return lines
@@ -140,6 +140,7 @@ def run_lines(run: Rollback) -> list[str]:
         # There is no summary if the run was withdrawn before approval, or if the portal is an older version.
         lines += [run["reason"], run["html_url"]]
     elif run["state"] == "succeeded":
+        lines += [sanitise(f"Result: {effect['result']}") for effect in run.get("effect_results", ())]
         lines += iter_next_action_lines(run)
     if run["state"] in FINAL_STATES:
         lines += iter_repair_undo_lines(run)

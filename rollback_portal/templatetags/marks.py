@@ -114,7 +114,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "declared": Mark("warning", "warning", "Open"),
         "investigating": Mark("warning", "warning", "Investigating"),
         "identified": Mark("warning", "warning", "Identified"),
-        "rolling_back": Mark("progress", "progress", "Rolling back"),
+        "rolling_back": Mark("progress", "progress", "Mitigating"),
         "monitoring": Mark("progress", "progress", "Monitoring"),
         "resolved": Mark("done", "success", "Resolved"),
         "closed": Mark("done", "success", "Closed"),

@@ -130,7 +130,7 @@ def test_run_that_switches_no_release_and_posts_in_chat_still_emails_its_outcome
     assert list_chat_messages("ended:") == []
     emails = Notification.objects.filter(reason__startswith="ended:")
     assert sorted(emails.values_list("person__name", flat=True)) == ["Ava", "Cleo", "Rae"]
-    assert emails[0].subject == "portal production: rollback RB-1 completed"
+    assert emails[0].subject == "portal production: RB-1 completed. Took the service offline"
     for sentence in ("Last seen live: v2.31.0", "Whether it helped is unknown", "No rollback blocks new releases"):
         assert sentence in emails[0].text
 

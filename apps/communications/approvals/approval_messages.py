@@ -21,6 +21,8 @@ from apps.incidents.labels import get_label
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.rollbacks.commits.code_changes import find_fetched_changes
+from apps.rollbacks.effects import get_planned_effects
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.remarks import list_remarks
 from apps.timeline.models import Event
 
@@ -40,6 +42,7 @@ class ApprovalMessage:
         self.role_names = get_role_names(first.organisation_id)
         self.code_changes = {request: find_fetched_changes(request) for request in requests}
         self.remarks = {request: list_remarks(request) for request in requests}
+        self.other_effects = [] if self.status else _list_other_effects(first)
         self.on_call_text = schedule.format_on_call_names(first.organisation_id, list_roles(requests))
         self.origin_text = _describe_assistant_origin(first)
         deadline = format_deadline(requests)
@@ -66,7 +69,7 @@ class ApprovalMessage:
             lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
         if self.origin_text:
             lines.append(self.origin_text)
-        lines += self._list_warnings(visible_requests)
+        lines += self.other_effects + self._list_warnings(visible_requests)
         if group_status:
             lines += group_progress.describe_stages(group_status, visibility)
 
@@ -102,6 +105,13 @@ def format_request_subject(label: str, request: ApprovalRequest, title: str = ""
     if request.joint_id or request.service is None or request.service.name in subject:
         return subject
     return fit_subject(f"{label} for {{}}: {{}}", request.service.name, title)
+
+
+def _list_other_effects(request: ApprovalRequest) -> list[str]:
+    """For a request to start a run, return a line for each main effect that its title does not name."""
+    runs = Rollback.objects.filter(approval_request=request).select_related("plan", "organisation")
+    run = runs.first() if request.subject_kind == "plan" else None
+    return [f"Also: {effect.summary}" for effect in get_planned_effects(run).main[1:]] if run else []
 
 
 def _describe_assistant_origin(approval_request: ApprovalRequest) -> str:

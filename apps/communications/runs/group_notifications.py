@@ -12,10 +12,11 @@ from apps.accounts.visibility import Visibility, get_internal_visibility
 from apps.chat import group_progress
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
-from apps.communications.runs.run_messages import describe_deploy_block, describe_effect
+from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups import events
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
@@ -50,7 +51,11 @@ def announce_end(event: Event) -> None:
     label = "Completed" if has_succeeded else group.get_state_display()
     summary = "All required steps and checks passed in every environment." if has_succeeded else group.reason
     details = {
-        member: [f"\n{member.environment}:", *describe_effect(member), *describe_deploy_block(member)]
+        member: [
+            f"\n{member.environment}: {get_effects(member).result}.",
+            *describe_effectiveness(member),
+            *describe_deploy_block(member),
+        ]
         for member in status.members
         if member.first_call_at or member.state == RollbackState.SUCCEEDED
     }

@@ -14,11 +14,15 @@ from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.health.status import get_health
 from apps.notifications.outbox import fit_subject
+from apps.playbooks.definition.effects import Operation
 from apps.releases.tracking.live_release import get_active_pin
+from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.effect_types import EffectOutcome, Effects
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.states import RollbackState
@@ -96,45 +100,56 @@ def format_started_message(run: Rollback) -> str:
 
 
 def format_ended_subject(run: Rollback) -> str:
-    if _has_switched_release(run):
+    effects = get_effects(run)
+    if _has_rolled_back(run, effects):
         manner = " automatically" if _is_automatic(run) else ""
         return fit_subject(f"{{}} was rolled back{manner} to {{}}", run.environment, run.target.version)
+    state = _get_end_label(run).lower()
+    if effects.release is None:
+        return fit_subject(f"{{}}: {run.reference} {state}. {{}}", run.environment, effects.result)
     kind = "rollback" if run.kind == "rollback" else "roll-forward"
-    result = "completed" if run.state == RollbackState.SUCCEEDED else run.get_state_display().lower()
-    return fit_subject(f"{{}}: {kind} {run.reference} {result}", run.environment)
+    return fit_subject(f"{{}}: {kind} {run.reference} {state}", run.environment)
 
 
 def format_ended_message(run: Rollback) -> str:
     """Describe what a run changed, whether that helped, what is now blocked, and how to deploy again."""
-    has_succeeded = run.state == RollbackState.SUCCEEDED
-    label = "Completed" if has_succeeded else run.get_state_display()
-    lines = [f"{label}: {run.title}"]
+    effects = get_effects(run)
+    lines = [f"{_get_end_label(run)}: {run.reference} on {run.environment}. {effects.result}."]
     if run.incident.environment_id == run.environment_id:  # otherwise a reader may have no access to the incident
         lines.append(f"{run.incident.severity} {run.incident.reference}: {run.incident.title}")
     if _is_automatic(run):
         lines.append(f"It started automatically under a pre-approval, in the name of {run.requester.name}.")
     if failure := load_summary(run):  # None unless the run has failed or was cancelled
         lines += failure.lines
-    elif run.previous and _has_switched_release(run):
+    elif run.previous and _has_rolled_back(run, effects):
         lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
     else:
-        lines.append("All required steps and checks passed." if has_succeeded else run.reason)
+        lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
         lines.append(f"Last seen live: {run.environment.live or 'Unknown'}")
-    return "\n".join([*lines, "", *describe_effect(run), _describe_health(run), "", *describe_deploy_block(run)])
+    if failure is None:  # a failure summary lists the losses itself
+        losses = get_losses(prefetch_loss_data(Rollback.objects.filter(pk=run.pk)).get())
+        lines += [f"Data loss: {loss}" for loss in losses]
+    return "\n".join([*lines, "", *describe_effectiveness(run), _describe_health(run), "", *describe_deploy_block(run)])
 
 
-def _has_switched_release(run: Rollback) -> bool:
-    """Return whether a rollback succeeded and made another version live. Its pin is the evidence of the switch."""
-    if run.state != RollbackState.SUCCEEDED or run.kind != "rollback" or run.previous is None:
+def _get_end_label(run: Rollback) -> str:
+    return "Completed" if run.state == RollbackState.SUCCEEDED else run.get_state_display()
+
+
+def _has_rolled_back(run: Rollback, effects: Effects) -> bool:
+    """Return whether the run succeeded, and its main effect is a verified rollback to another version."""
+    effect = effects.primary
+    if run.state != RollbackState.SUCCEEDED or run.previous is None or effect is None:
         return False
-    return run.previous.version != run.target.version and run.environment.pins.filter(rollback_id=run.pk).exists()
+    is_verified_rollback = effect.operation == Operation.ROLL_BACK and effect.outcome == EffectOutcome.DONE
+    return is_verified_rollback and run.previous.version != run.target.version
 
 
 def _is_automatic(run: Rollback) -> bool:
     return run.approval_request.pre_approval_id is not None
 
 
-def describe_effect(run: Rollback) -> list[str]:
+def describe_effectiveness(run: Rollback) -> list[str]:
     """State whether a rollback helped. The assessment needs at least three minutes of measurements."""
     if result := effectiveness.find_result(run):
         return [result.text]
@@ -173,5 +188,5 @@ def _describe_health(run: Rollback) -> str:
     health = get_health(run.environment)
     if not health.text:
         return "No service health data is available."
-    caveat = " This may include requests from before the rollback." if health.state == "broken" else ""
+    caveat = " This may include requests from before the run." if health.state == "broken" else ""
     return f"Service health: {health.text}.{caveat}"

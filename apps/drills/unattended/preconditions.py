@@ -24,6 +24,7 @@ from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verification.interference import find_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.unattended_steps import DrillSteps
 from apps.rollbacks.states import FINAL_STATES
 
@@ -72,10 +73,9 @@ def _get_step_blocker(definition: Definition, environment: Environment) -> str:
             return f"The step “{step.name}” cannot be undone. Make it optional, or start an ad hoc drill instead."
 
     actions = (drill_steps.find_action(step) for step in drill_definition.steps)
-    has_release_switch_action = any(action.serves_traffic for action in actions if action)
-    # A playbook that keeps the release rolls back something else, such as configuration or data.
-    targets_earlier_release = drill_definition.kind == "rollback" and not drill_definition.keeps_release
-    if not (targets_earlier_release and has_release_switch_action):
+    has_verified_switch = any(action.serves_traffic for action in actions if action)
+    targets_earlier_release = drill_definition.kind == "rollback" and needs_target(drill_definition, environment)
+    if not (targets_earlier_release and has_verified_switch):
         return f"{drill_definition.name} does not roll back to an earlier release. Start an ad hoc drill instead."
     return ""
 

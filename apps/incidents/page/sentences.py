@@ -14,7 +14,7 @@ class Sentence:
 SENTENCES = {
     "incident.declared": Sentence("declared a {severity} incident"),
     "incident.kept_from_public": Sentence("marked the incident as not public", "{reason}"),
-    "incident.recovery_halted": Sentence("The rollback stopped", "{reason}"),
+    "incident.recovery_halted": Sentence("Mitigation stopped", "{reason}"),
     "incident.resolved_anyway": Sentence("resolved the incident while a threshold was exceeded", "{broken}"),
     "environment.errors_risen": Sentence("The error rate of {environment} rose to {percent} (threshold {limit})"),
     "environment.errors_fallen": Sentence("The error rate of {environment} fell to {percent} (threshold {limit})"),

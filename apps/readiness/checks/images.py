@@ -26,10 +26,7 @@ INSTRUCTION_BY_RISK = {
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Check that the container images needed for a rollback are still in their registries."""
-    playbook_deploys_nothing = context.keeps_release
-    if playbook_deploys_nothing:
-        return
-    if context.host_report is None:  # no hosting provider lists the images
+    if context.keeps_release or context.host_report is None:  # only a hosting provider lists the images
         return
     targets = candidates.list_targets(context.environment, context.now)
     if target_without_image := _find_target_without_image(context, targets):

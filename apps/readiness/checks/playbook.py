@@ -28,6 +28,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, 
 from apps.rollbacks.advice.plan_preview import FailedRead, PlanPreview
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.available_playbooks import list_with_missing_roles
+from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal
@@ -102,9 +103,7 @@ def _check_selection(context: CheckContext, default: Definition) -> CheckResult 
 
 def _is_better_fit(context: CheckContext, candidate: Definition, default: Definition) -> bool:
     """Return True if `candidate` should be preferred in production, because only it is written for this service."""
-    if not context.environment.is_production:
-        return False
-    if candidate.keeps_release:  # it does not roll the release back, as with a data restore
+    if not context.environment.is_production or not switches_release(candidate, context.environment):
         return False
     service_slugs = context.environment.service.known_slugs
     candidate_names_service = any(slug in service_slugs for slug in candidate.fits.services)

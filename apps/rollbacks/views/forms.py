@@ -46,6 +46,7 @@ class FilterForm(forms.Form):
         if search_text := filters["q"]:
             matches_search = (
                 restrict_title_match(Q(incident__title__icontains=search_text), get_visibility(self.person))
+                | Q(approval_request__title__icontains=search_text)
                 | Q(target__version__icontains=search_text)
                 | Q(service__slug__icontains=search_text)
             )

@@ -21,6 +21,7 @@ from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.releases import still_running
 from apps.releases.still_running import RollbackOrigin
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES
@@ -72,9 +73,9 @@ def list_still_running(subject: Incident | Rollback, person: Person) -> list[sti
     An open incident shows every such warning for its services, since a rollback may have been made outside the portal.
     """
     if isinstance(subject, Rollback):
-        environment_filter = _match_running_reverted_code([subject.target_id])
+        environment_filter = _match_running_reverted_code([subject])
     elif subject.resolved_at:
-        environment_filter = _match_running_reverted_code(subject.rollbacks.values_list("target", flat=True))
+        environment_filter = _match_running_reverted_code(subject.rollbacks.select_related("plan", "organisation"))
     else:
         environment_filter = Q(service__in=scope.get_services(subject))
     visibility = get_internal_visibility(person)
@@ -82,11 +83,12 @@ def list_still_running(subject: Incident | Rollback, person: Person) -> list[sti
     return still_running.list_warnings(filter_by_visibility(environments, visibility), visibility)
 
 
-def _match_running_reverted_code(targets: Iterable[UUID]) -> Q:
-    """Match the environments that still run code which a rollback to one of `targets` has reverted.
+def _match_running_reverted_code(runs: Iterable[Rollback]) -> Q:
+    """Match the environments that still run code which the release switch of one of `runs` has reverted.
 
     For example, if production went from v3 back to the target v2, this matches a staging environment that runs v3.
     """
+    targets = [run.target_id for run in runs if get_planned_effects(run).release]
     reverted = Deployment.objects.filter(rolled_back_to__in=targets).exclude(rolled_back_by="")
     commits = reverted.exclude(release__commit="").values("release__commit")
     # Each environment may have its own build of a commit, so match by commit as well as by release.
@@ -118,4 +120,5 @@ def _find_incident(environment: Environment, other_rollback: RollbackOrigin | No
 def _find_origin_run(origin: RollbackOrigin) -> Rollback | None:
     """Return the latest rollback to the origin's target that got as far as calling a provider, or None."""
     runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
-    return runs.select_related("incident").order_by("-proposed_at").first()
+    runs = runs.select_related("incident", "plan", "organisation").order_by("-proposed_at")
+    return next((run for run in runs if get_planned_effects(run).release), None)
