@@ -173,11 +173,15 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
     """Return a sort key that puts the best default playbook first. Earlier elements take priority."""
     is_tailored = bool(definition.fits.organisations or definition.fits.services)  # rather than a generic playbook
     recovery = definition.recovery or Recovery()
+    uses_hosting_rollback = any(
+        isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps
+    )
     minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
     return (  # False sorts before True
         not is_tailored,
         recovery.data_loss != DataLoss.NEVER,
         EffectKind.RELEASE not in predict_kinds(definition),
+        not uses_hosting_rollback,  # the portal can verify it, unlike a switch by a workflow
         minutes,
         -len(definition.steps),  # a tie goes to the playbook with more steps
     )

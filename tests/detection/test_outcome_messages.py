@@ -9,7 +9,7 @@ from apps.accounts.on_call import rotations
 from apps.deployments import events as release_events
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment
-from apps.detection import verdicts, watch_polling
+from apps.detection import verdicts, watch_polling, watches
 from apps.detection.detections import record_detection
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -21,8 +21,10 @@ from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.communications.fixtures import lost_signal
 from tests.communications.support.worker import deliver_messages
-from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
+from tests.detection.conftest import REPORTS_TRIGGER
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
+from tests.rollbacks.support.changes import FLAGS, HEADER
 
 __all__ = ["lost_signal"]
 pytestmark = pytest.mark.usefixtures("lost_signal")
@@ -118,3 +120,16 @@ def test_subject_keeps_the_problem_and_the_start_of_each_long_name():
     assert len(subject) < 80
     assert subject.startswith("checkout-checkout-")
     assert subject.endswith("v1.… failed verification")
+
+
+def test_pre_approved_flag_change_starts_without_a_target_and_reports_its_result(team):
+    playbook = team.publish(HEADER.replace("steps:", f"{REPORTS_TRIGGER}steps:") + FLAGS).playbook
+    watch = watches.start(playbook, team.environment, by=team.rae, severity="P1")
+    pre_approve(team, watch)
+    file_reports(team)
+    poll_watch_now(watch)
+
+    run = team.run(Rollback.objects.get(approved_at__isnull=False))
+    assert run.target == team.bad
+    texts = [text for (name, subject), text in read_inbox().items() if "RB-1 completed. Turned off" in subject]
+    assert "It started automatically" in texts[0]

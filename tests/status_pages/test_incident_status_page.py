@@ -49,7 +49,7 @@ def test_phases_follow_incident_state(incident, ian):
     lifecycle.identify(incident, by=ian)
     lifecycle.start_recovery(incident)
     page_status = build_status(reload_incident(incident))
-    assert page_status.phase_label == "Rolling back"
+    assert page_status.phase_label == "Mitigating"
     assert "rolling back a recent change" in page_status.phase_text
     lifecycle.start_monitoring(incident)
     assert "The change has been rolled back." in build_status(reload_incident(incident)).phase_text

@@ -44,6 +44,7 @@ from apps.rollbacks.planning.applicable_steps import (
     get_reverted_changes,
 )
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, StartCandidate, predict_start_policies
+from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.loss_order import sort_playbook_losses
 from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_changes
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, predict_database_steps
@@ -236,10 +237,9 @@ def _build_rollback_offer(
     Uses the playbook's optional `recovery` section where present, and otherwise infers the values from its steps.
     """
     definition = playbook.definition
+    environment = incident.environment
     inputs = _get_default_inputs(definition)
-    condition_values = build_condition_facts(
-        incident, incident.environment.live, inputs, schema_verdict.migrations, reverted
-    )
+    condition_values = build_condition_facts(incident, environment.live, inputs, schema_verdict.migrations, reverted)
     definition = filter_steps(definition, condition_values)  # drops steps whose `only_if` is false
     recovery = definition.recovery
     estimate = _estimate_duration(definition, past_durations)
@@ -261,8 +261,7 @@ def _build_rollback_offer(
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
         estimate_source=estimate.source,
-        # Migrations matter only if the playbook replaces the live release.
-        has_unknown_migrations=bool(schema_verdict.unknown_reason) and not definition.keeps_release,
+        has_unknown_migrations=bool(schema_verdict.unknown_reason) and switches_release(definition, environment),
     )
 
 
