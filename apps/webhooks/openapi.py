@@ -15,7 +15,9 @@ def add_webhooks(document: dict[str, Any]) -> None:
     """Add an operation and a data schema for each event type."""
     document["webhooks"] = {}
     for event_type in (*EVENT_TYPES, TEST_EVENT):
-        document["components"]["schemas"][event_type.schema.__name__] = event_type.schema.model_json_schema()
+        schema = event_type.schema.model_json_schema(ref_template="#/components/schemas/{model}")
+        nested_schemas = schema.pop("$defs", {})
+        document["components"]["schemas"] |= {**nested_schemas, event_type.schema.__name__: schema}
         document["webhooks"][event_type.name] = {"post": _build_operation(event_type)}
 
 
