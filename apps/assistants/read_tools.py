@@ -12,8 +12,6 @@ from django.urls import reverse
 from django.utils import timezone
 from pydantic import Field
 
-from apps.playbooks.definition.effects import EffectKind
-from apps.rollbacks.api.schemas.rollbacks import RollbackBase
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
@@ -30,6 +28,7 @@ from apps.incidents.api import incidents as incidents_api
 from apps.incidents.api.schemas import serialize_incident, serialize_summary
 from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, can_see_internal
+from apps.playbooks.definition.effects import EffectKind
 from apps.playbooks.models import Revision
 from apps.playbooks.permissions import may_edit
 from apps.readiness.api import get_environment_readiness
@@ -40,6 +39,7 @@ from apps.rollbacks import declaration
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.api import rollbacks as rollbacks_api
 from apps.rollbacks.api.schemas.dry_runs import DryRunResponse
+from apps.rollbacks.api.schemas.rollbacks import RollbackBase
 from apps.rollbacks.commits.code_changes import find_code_changes
 from apps.rollbacks.commits.queue import request_comparison
 from apps.rollbacks.models import Rollback
@@ -57,7 +57,16 @@ ROLLBACK_FIELDS = ("reference", "state", "service", "environment", "planned_effe
 ROLLBACK_DETAILS = ("effect_results", "previous", "playbook", "requester", "reason", "losses", "risks", "findings")
 APPROVAL_FIELDS = ("required", "given", "expires_at", "needs_confirmation", "via_assistant")
 STEP_FIELDS = ("position", "name", "state", "message")
-DRY_RUN_FIELDS = ("error", "previous", "planned_effects", "approvers", "expected_seconds", "issues", "findings", "steps")
+DRY_RUN_FIELDS = (
+    "error",
+    "previous",
+    "planned_effects",
+    "approvers",
+    "expected_seconds",
+    "issues",
+    "findings",
+    "steps",
+)
 
 
 class PageArguments(Arguments):

@@ -17,6 +17,7 @@ from apps.rollbacks.planning.effect_types import EffectOutcome, Effects
 from apps.timeline.models import Event
 from apps.webhooks.payloads import RollbackEventData
 from rollback_portal.client.rollbacks import format_title
+from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import DEPLOY, FLAGS, HEADER
@@ -40,13 +41,14 @@ FLAG_NAMES = "new-share-links and share-signing-v2"
     ids=["flags", "restore", "hotfix", "release"],
 )
 def test_every_channel_states_the_effect(scenario: Scenario, monkeypatch, steps, kind, summary, result) -> None:
+    PersonFactory(organisation=scenario.organisation, roles=["cto"])  # approves destructive steps
     run = scenario.propose(HEADER + steps)
     is_release = kind == "release"
 
     payload = RollbackEventData.from_event(Event.objects.get(kind=events.PROPOSED.name)).model_dump(mode="json")
     assert payload["planned_effects"] == [{"kind": kind, "summary": summary}]
     assert payload["target_version"] == run.target.version
-    assert ("target" in read_tools._summarise_rollback(RollbackBase.from_run(run))) == is_release
+    assert ("target" in read_tools._select_with_target(RollbackBase.from_run(run), ())) == is_release
 
     response = serialize_rollback(run)
     title_with_target = f"RB-1  Roll back portal production to {run.target.version}"

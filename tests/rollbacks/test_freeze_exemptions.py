@@ -19,7 +19,7 @@ slug: manual
 name: Manual
 approvals: {all_of: []}
 steps:
-  - {name: Run the pipeline, human: Deploy the target release.}
+  - {name: Run the pipeline, human: "Deploy {target.version}."}
 """
 REVERT_PLAYBOOK = """
 version: 1

@@ -37,8 +37,6 @@ from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import select_default
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.planning.effects import list_switch_steps
-from apps.rollbacks.planning.plan_types import parse_plan
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.stored_types import Finding
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
@@ -275,7 +273,7 @@ def _create_joint_approval(drafts: Sequence[MemberDraft]) -> JointApproval:
     """
     services = {member.proposal_input.environment.service for member in drafts}
     subject = f"{len(services)} services" if len(services) > 1 else next(iter(services)).name
-    switches_releases = all(list_switch_steps(parse_plan(member.draft.canonical)) for member in drafts)
+    switches_releases = all(member.draft.effects.release for member in drafts)
     title = f"{'Roll back' if switches_releases else 'Apply a fix to'} {subject}"
     if len(drafts) > len(services):  # some service has several environments
         title += f" in {len(drafts)} environments"
