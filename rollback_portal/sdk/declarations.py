@@ -167,7 +167,7 @@ class Action:
     commands: tuple[CommandLine, ...] = field(default=(), compare=False, repr=False)  # the commands that it replaces
     manual_instructions: str = field(default="", compare=False, repr=False)  # printed if none of `commands` applies
     safe_to_retry_manually: bool = False  # class D only: an operator's retry needs no second approver
-    creates: str = ""  # name of the parameter that names a new resource, which later steps may use
+    creates: str = ""  # name of the parameter by which later steps refer to what it creates
 
 
 @dataclass(frozen=True)

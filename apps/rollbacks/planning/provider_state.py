@@ -97,8 +97,10 @@ def observe_all(readings: Sequence[PartReading], timeout_seconds: float | None =
 
 def _excuse_missing_resource(reading: PartReading, readings: Sequence[PartReading]) -> None:
     """Discard a failed read of a resource, such as a branch, that does not exist until an earlier step creates it."""
-    cause = reading.observation.cause if reading.observation else None
-    if cause is None or cause.status not in MISSING_RESOURCE_STATUSES:
+    observation = reading.observation
+    if reading.skip_reason or observation is None or observation.state is not ObservedState.UNREADABLE:
+        return
+    if observation.cause and observation.cause.status not in MISSING_RESOURCE_STATUSES:
         return
     for earlier in readings:
         position = earlier.spec["position"]
@@ -106,7 +108,7 @@ def _excuse_missing_resource(reading: PartReading, readings: Sequence[PartReadin
         is_absent = earlier.observation is not None and earlier.observation.state is ObservedState.OTHER
         is_used = resource is not None and resource in reading.call.parameters.values()
         if position < reading.spec["position"] and is_absent and is_used:
-            summary = f"{resource} does not exist until step {position} creates it."
+            summary = f"This cannot be read until step {position} has run."
             reading.observation = Observation(ObservedState.UNREADABLE, summary)
             reading.findings = []
             return

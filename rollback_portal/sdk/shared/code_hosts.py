@@ -217,7 +217,7 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     noun = terms.request_noun
     title = noun.capitalize()
     open_action = replace(
-        _build_create_branch_action(terms),  # for its risk, timing and roles
+        _build_create_branch_action(terms),  # for its risk, timing, roles and `creates`
         name="open_pull_request",
         title=f"Open a {noun}",
         parameters=(
@@ -236,6 +236,7 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         parameters=(Parameter("pull_request", title, kind="number", help="Number of the merged request to revert."),),
         usual_seconds=5,
         commands=(_build_revert_command(terms),),
+        creates="pull_request",
     )
     merge_action = Action(
         name="merge_pull_request",

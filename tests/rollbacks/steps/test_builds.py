@@ -9,14 +9,18 @@ from django.urls import reverse
 
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approvals
+from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.file_format.parser import parse
+from apps.releases.identity.names import parse_name
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks import proposals
 from apps.rollbacks.commits.fetching import fetch_due
 from apps.rollbacks.effects import get_effects
+from apps.rollbacks.engine.release_cause import find_release_cause
+from apps.rollbacks.freeze_exemptions import is_exempt
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -52,6 +56,15 @@ steps:
   - {name: Merge, use: code.merge_pull_request, with: {reverts: "{inputs.number}"}, only_if: method is revert}
   - {name: Live, check: {use: hosting.replaced, with: {deployment: "{previous.reference}"}, within_seconds: 300}}
 """
+FLAGS = """
+version: 1
+slug: flags
+name: Flags
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}
+  - {name: Watch, manual: Watch it.}
+"""
 RELEASE_CHANGES = ("deployment.went_live", "deployment.seen_live", "deployment.served_after_run")
 
 
@@ -76,8 +89,10 @@ def complete_manual_step(scenario: Scenario, run: Rollback, position: int) -> No
     requests.request_adoption(run, position, by=scenario.rae, reason="Done", evidence="https://git.example/pull/48")
 
 
-@pytest.mark.parametrize("has_new_commit", [True, False])
-def test_hotfix_is_shown_to_approver_and_recorded_once(scenario: Scenario, client: Any, has_new_commit: bool) -> None:
+@pytest.mark.parametrize(("has_new_commit", "is_polled_first"), [(True, False), (False, True)])
+def test_hotfix_is_shown_to_approver_and_recorded_once(
+    scenario: Scenario, client: Any, has_new_commit: bool, is_polled_first: bool
+) -> None:
     poll(scenario)
     scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
     poll(scenario)
@@ -105,10 +120,16 @@ def test_hotfix_is_shown_to_approver_and_recorded_once(scenario: Scenario, clien
     assert get_active_pin(scenario.environment)
 
     approvals.cast_vote(gate, Ballot("approve", gate.content_hash), by=scenario.ava)
+    if is_polled_first:
+        scenario.outside.update_settings("vercel", propagation_seconds=60)
+        scenario.run(run, until=lambda run: run.steps.filter(position=6, state="verifying").exists())
+        scenario.outside.advance(120)
+        poll(scenario)
+        assert scenario.environment.live != scenario.good
     assert scenario.run(run, seconds=300).state == "needs_operator"
     scenario.environment.refresh_from_db()
     build = scenario.environment.live
-    assert build != scenario.good, "it is recorded before the run ends, without polling"
+    assert build != scenario.good, "it is recorded before the run ends"
     assert get_active_pin(scenario.environment) is None
 
     poll(scenario)
@@ -126,13 +147,20 @@ def test_revert_warns_about_migrations_and_records_its_deployment(scenario: Scen
     scenario.bad.save(update_fields=["migrations"])
     scenario.incident.refresh_from_db()
     run = scenario.propose(REVERT, number="#47")
-    assert "live_migrations" in [finding.get("code") for finding in run.plan.findings]
-    print("FINDINGS", run.plan.findings)
+    warnings = [finding for finding in run.plan.findings if finding["level"] == "warning"]
+    assert [finding.get("code") for finding in warnings] == ["live_migrations"], warnings
     scenario.run(scenario.approve(run), seconds=300)
     scenario.environment.refresh_from_db()
     commit = run.steps.get(position=2).baseline["merge_commit"]
     assert scenario.environment.live.commit == commit
     assert get_effects(run).result == f"Reverted #47 ({commit[:7]})"
+
+
+def test_stand_in_target_explains_no_change_and_passes_no_freeze(scenario: Scenario) -> None:
+    run = scenario.run(scenario.approve(scenario.propose(FLAGS)))
+    assert (run.state, run.target) == ("needs_operator", scenario.bad)
+    assert find_release_cause(scenario.environment, scenario.bad).rollback is None
+    assert not is_exempt(scenario.environment, parse_name(scenario.bad.version, ""), database_now())
 
 
 def test_input_is_required_only_if_a_selected_step_needs_it() -> None:

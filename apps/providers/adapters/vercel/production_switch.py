@@ -90,9 +90,7 @@ def _warn_about_promotion(production: production_state.ProductionState, call: Ac
         warnings.append(("warning", text))
     # Auto-promotion is off either because of an earlier rollback (`pinned`) or by the team's choice.
     if call.action == PROMOTE_BUILD.name and production.pinned:
-        text = (
-            f"Releases have been blocked since the rollback to {production.pinned.reference}. This step unblocks them."
-        )
+        text = "Releases have been blocked since the last rollback. This step unblocks them."
         warnings.append(("warning", text))
     elif production.auto_assigns is False:  # None means unknown
         text = (

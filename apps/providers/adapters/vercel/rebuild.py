@@ -64,14 +64,12 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
                 "build-time variables are not updated. Run your own pipeline to rebuild it."
             )
             warnings.append(("warning", text))
-    if not _is_staged_only(call):
-        pinned = production_state.fetch_production(access).pinned
-        if pinned:
-            text = (
-                f"This step will fail because auto-promotion has been off since the rollback to {pinned.reference}. "
-                f"In the playbook, set “until: built” on this step and add a “{PROMOTE_BUILD.name}” step."
-            )
-            warnings.append(("warning", text))
+    if not _is_staged_only(call) and production_state.fetch_production(access).pinned:
+        text = (
+            "This step will fail because auto-promotion has been off since the last rollback. "
+            f"In the playbook, set “until: built” on this step and add a “{PROMOTE_BUILD.name}” step."
+        )
+        warnings.append(("warning", text))
     return ResolvedParameters(notes=tuple(warnings))
 
 
