@@ -205,7 +205,7 @@ def test_later_external_rollback_is_not_attributed_to_the_run(scenario):
 
 
 def test_change_during_a_manual_step_belongs_to_the_run(scenario, server):
-    playbook = ONLY_HOSTING.partition("  - ")[0] + "  - {name: Switch the release, manual: Run the script.}"
+    playbook = ONLY_HOSTING.partition("  - ")[0] + "  - {name: Switch, manual: 'Deploy {target.version}.'}"
     run = scenario.approve(scenario.propose(playbook))
     scenario.run(run, until=lambda current: current.steps.get().state == "running")
 

@@ -27,7 +27,7 @@ from apps.incidents.models import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
-from apps.playbooks.file_format.inputs import resolve_inputs
+from apps.playbooks.file_format.inputs import mark_required_inputs, resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
@@ -283,7 +283,7 @@ def _resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> 
     """Return the valid inputs with their defaults, and a blocker for each one that is missing or invalid."""
     values: dict[str, object] = {}
     issues = []
-    for spec in definition.inputs:
+    for spec in mark_required_inputs(definition, submitted).inputs:
         value = submitted.get(spec.name)
         # Resolve each input separately, so that an invalid one does not discard the others.
         single_input_definition = replace(definition, inputs=(spec,))
