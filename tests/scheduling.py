@@ -32,6 +32,11 @@ GROUPED_PATHS = (
     "tests/security/test_canaries.py",
     "tests/truth/",
 )
+# Groups that spend much of their time waiting for other processes. Running several at once leaves cores idle.
+WAITING_GROUPS = frozenset(
+    {"tests/stories/", "tests/acceptance/test_", "tests/providers/cluster/", "tests/runners/docker/", "tests/visual/"}
+)
+WORKERS_PER_WAITING_GROUP = 3  # bin/test starts three workers per two cores, and two of them keep both cores busy
 
 
 class GroupedScheduling(LoadScopeScheduling):
@@ -41,6 +46,13 @@ class GroupedScheduling(LoadScopeScheduling):
     def nodes(self) -> list[WorkerController]:
         """The workers, starting with FIRST_WORKER, which gets the first tests and already holds their lock."""
         return sorted(super().nodes, key=lambda node: node.gateway.id != FIRST_WORKER)
+
+    def _assign_work_unit(self, node: WorkerController) -> None:
+        """Leave WAITING_GROUPS to every third worker, as long as there is other work."""
+        other_scope = next((scope for scope in self.workqueue if scope not in WAITING_GROUPS), None)
+        if other_scope and self.nodes.index(node) % WORKERS_PER_WAITING_GROUP:
+            self.workqueue.move_to_end(other_scope, last=False)
+        super()._assign_work_unit(node)
 
     def _split_scope(self, nodeid: str) -> str:
         return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])

@@ -3,8 +3,10 @@
 import os
 import subprocess
 import sys
+from unittest.mock import Mock
 
 from tests.conventions.sources import ROOT
+from tests.scheduling import GroupedScheduling
 
 SAMPLE_TESTS = """
 import hashlib
@@ -55,3 +57,18 @@ def test_exclusive_test_overlaps_with_no_other(tmp_path):
             running.remove(name)
         assert "exclusive" not in running or len(running) == 1
     assert lines.count("end exclusive") == 16
+
+
+def test_waiting_groups_share_one_worker_while_there_is_other_work():
+    nodes = [Mock(gateway=Mock(id=f"gw{number}"), shutting_down=False) for number in range(3)]
+    files = ["tests/stories/test_a.py", "tests/visual/test_a.py", "tests/test_a.py", "tests/test_b.py"]
+    scheduler = GroupedScheduling(Mock(getvalue=lambda name: ["3*popen"], option=Mock(loadscopereorder=False)), Mock())
+    for node in nodes:
+        scheduler.add_node(node)
+        scheduler.add_node_collection(node, [f"{file}::test_{number}" for file in files for number in range(3)])
+    scheduler.schedule()
+    assigned_scopes = [list(scheduler.assigned_work[node]) for node in nodes]
+    assert assigned_scopes == [["tests/stories/"], ["tests/test_a.py"], ["tests/test_b.py"]]
+
+    scheduler.mark_test_complete(nodes[1], 6)
+    assert list(scheduler.assigned_work[nodes[1]]) == ["tests/test_a.py", "tests/visual/"]
