@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import gc
+import inspect
 import ipaddress
 import itertools
 import os
@@ -16,6 +18,7 @@ from typing import Any
 import hypothesis
 import pytest
 from _pytest.main import _main as run_session
+from cryptography.hazmat.primitives import serialization
 from django.conf import settings
 from django.db import connection, connections
 from django.test import TransactionTestCase, client
@@ -26,7 +29,8 @@ from apps.core import leases
 from apps.core.discovery import discover
 from apps.core.task_isolation import start_thread
 from apps.notifications import delivery
-from tests import db_cleanup, db_connections, template
+from rollback_portal.sdk import jwt_signing
+from tests import db_cleanup, db_connections, orm_caches, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
@@ -77,6 +81,27 @@ def reserve_frame_stack() -> None:
     run_session.__code__ = run_session.__code__.replace(co_stacksize=65_536)
 
 
+def cache_private_keys() -> None:
+    """Parse each private key once. Checking an RSA key takes longer than most of the adapter tests that use one."""
+    load_key = functools.cache(serialization.load_pem_private_key)
+    serialization.load_pem_private_key = jwt_signing.load_pem_private_key = load_key
+
+
+def skip_module_search_for_generated_code() -> None:
+    """Make `inspect.getmodule` return None at once for a frame without a file, instead of searching every module.
+
+    To read the SCIM models' docstrings, pydantic asks about every frame on the stack, for each class.
+    """
+    search_modules = inspect.getmodule
+
+    def get_module(target: Any, filename: str | None = None) -> Any:
+        if inspect.isframe(target) and target.f_code.co_filename.startswith("<"):
+            return None
+        return search_modules(target, filename)
+
+    inspect.getmodule = get_module
+
+
 def pytest_configure() -> None:
     """Speed up password hashing and database cleanup, and relax timeouts for busy machines.
 
@@ -98,6 +123,9 @@ def pytest_configure() -> None:
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = store_top_level_context
     db_connections.configure()
+    orm_caches.configure()
+    cache_private_keys()
+    skip_module_search_for_generated_code()
     reserve_frame_stack()
 
 
