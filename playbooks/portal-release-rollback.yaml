@@ -163,19 +163,19 @@ messages:
   - name: Rolled back
     audience: public
     text: >-
-      We have rolled the portal back to its previous version due to stability issues. You can continue working as usual.
+      We have rolled the portal back to its previous version due to stability issues.
       We will let you know once the release is rescheduled.
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
+      We have temporarily rolled back the portal to keep your assets available.
   - name: Post-incident summary
     audience: stakeholder
     subject: "Incident summary: {incident.title}"
     text: |-
       Root cause:
 
-      Resolution: release {release.version} was rolled back to {target.version}.
+      Resolution: the release was rolled back.
 
       Action items and due dates:
 

@@ -145,7 +145,7 @@ steps:
       to: "{inputs.agencies}"
       subject: Portal service update
       text: >-
-        We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
+        We have temporarily rolled back the portal to keep your assets available.
     only_if: [incident.externally_visible, inputs.agencies]
     on_failure: continue
 

@@ -115,7 +115,7 @@ messages:
 
       A recent release briefly disrupted Pulse. We have rolled it back, and the service is back to normal.
 
-      No data was lost. You do not need to do anything.
+      No data was lost.
 
       We are sorry for the disruption.
 

@@ -238,7 +238,8 @@ def _iter_updates(overview: Overview, person: Person) -> Iterator[Task]:
         url = f"{incident.get_absolute_url()}#update"
         due_at = incident.next_update_at
         if due_at:
-            yield Task(_get_deadline_state(due_at), "Next update", subject, url, "Post update", due_at)
+            title = "Next update" if incident.is_announced else "No stakeholder update yet"
+            yield Task(_get_deadline_state(due_at), title, subject, url, "Post update", due_at)
         elif not incident.is_announced:
             yield Task("open", "No stakeholder update yet", subject, url, "Post update")
 

@@ -1,7 +1,7 @@
 """All user-facing text of the incident status page, the organisation's status page and subscriber emails.
 
 Templates use `{% status_labels as labels %}` and `{{ labels.UPDATE_OVERDUE }}`. Phase names are the labels of
-`IncidentState`, because the team sees the same ones.
+`IncidentState`. No text says that readers need to do nothing, because only a person can know that.
 """
 
 from __future__ import annotations
@@ -9,25 +9,67 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apps.incidents.states import IncidentState
+from apps.playbooks.definition.effects import Operation
 
 S = IncidentState
 
-# Public description of each incident phase.
+# Public description of each incident phase, which holds whatever the run does.
 PHASES = {
     S.INVESTIGATING: "We are investigating this issue.",
     S.IDENTIFIED: "We have identified the cause and are working on a fix.",
-    S.ROLLING_BACK: "We are rolling back a recent change. No action is required on your part.",
-    S.MONITORING: "The change has been rolled back. We are monitoring the results.",
-    S.RESOLVED: "This incident has been resolved. No action is required on your part.",
+    S.ROLLING_BACK: "We are working to restore the service.",
+    S.MONITORING: "We are monitoring the results.",
+    S.RESOLVED: "This incident has been resolved.",
 }
+
+
+class OperationText(NamedTuple):
+    """An operation as a noun, while it runs, and once it is verified."""
+
+    noun: str
+    ongoing: str = ""
+    done: str = ""
+
+
+ROLLBACK = OperationText("rollback", "We are rolling back a recent change.", "The change has been rolled back.")
+FIX = OperationText("fix", "We are releasing a fix.", "We have released a fix.")
+CONFIGURATION = OperationText("configuration change", "We are reverting a setting.", "We have reverted a setting.")
+OTHER_OPERATION = OperationText("recovery procedure")
+OPERATIONS = {
+    Operation.RESTORE_DATA: OperationText(
+        "data restore",
+        "We are restoring data from a backup. Recent changes may be lost.",
+        "We have restored data from a backup. Recent changes may be missing.",
+    ),
+    Operation.CHANGE_DATA: OperationText("data change", "We are changing stored data.", "We have changed stored data."),
+    Operation.ROLL_BACK: ROLLBACK,
+    Operation.ROLL_BACK_BACKEND: ROLLBACK,
+    Operation.ROLL_BACK_CONFIGURATION: CONFIGURATION,
+    Operation.REVERT_CONFIGURATION: CONFIGURATION,
+    Operation.ROLL_FORWARD: FIX,
+    Operation.RESET_BRANCH: FIX,
+    Operation.REVERT_PULL_REQUEST: FIX,
+    Operation.SHIP_BUILD: FIX,
+    Operation.TURN_OFF_FLAGS: OperationText(
+        "feature change", "We are turning off a feature.", "We have turned off a feature."
+    ),
+    Operation.TURN_ON_FLAGS: OperationText(
+        "feature change", "We are turning on a feature.", "We have turned on a feature."
+    ),
+    Operation.CHANGE_FLAGS: OperationText(
+        "feature change", "We are changing which features are on.", "We have changed which features are on."
+    ),
+}
+MAINTENANCE_MODE_ON = "The service is in maintenance mode while we work on it."
+MAINTENANCE_MODE_UNCONFIRMED = "The service may be in maintenance mode while we work on it."
 
 ENDED_WHILE_FAILING = "We have closed this incident. Some requests may still fail."
 
-# Heading and sentence of each automatic timeline entry. `{run}` is one of RUN_NOUNS.
+# Heading and sentence of each automatic timeline entry. `{run}` is the noun of an `OperationText`.
 MILESTONES = {
     "declared": ("Incident declared", "We started investigating this issue."),
     "approved": ("{run} approved", "The {run} was approved."),
-    "started": ("{run} started", "We started applying the {run}."),
+    "started": ("{run} started", "Work on the {run} has started."),
     "next_stage": ("{run} in progress", "Stage {stage} of {stages} has started. The {run} has not finished yet."),
     "delayed": ("{run} delayed", "The {run} is on hold and has not finished."),
     "resumed": ("{run} resumed", "The {run} is in progress again."),
@@ -43,7 +85,6 @@ MILESTONES = {
     "reopened": ("Reopened", "This incident has been reopened. We are investigating."),
     "merged": ("Merged", "This incident was combined with another report of the same issue."),
 }
-RUN_NOUNS = {"rollback": "rollback", "forward": "fix"}
 STILL_OPEN = "The incident is still open."
 
 # Labels for the status of one component, now and on a day of its history.

@@ -19,6 +19,7 @@ urlpatterns = [
     path("stakeholders/now/", stakeholder_home.home_poll, name="home_poll"),
     path("stakeholders/history/", stakeholder_home.incident_history, name="history"),
     path("stakeholders/subscribe/", stakeholder_home.subscription_options, name="subscription_options"),
+    path("stakeholders/subscription/", stakeholder_home.follow_all_incidents, name="follow_all"),
     path("status/<uuid:pk>/", updates.incident_status, name="status"),
     path("status/<uuid:pk>/stream/", updates.status_stream, name="status_stream"),
     path("status/<uuid:pk>/now/", updates.status_fragment, name="status_poll"),

@@ -14,6 +14,8 @@
   function applyAudience(form) {
     const isNote = form.elements.audience.value === "note";
     form.elements.files.disabled = !isNote;
+    // The box for the selected audience is hidden, so it must not stay checked for a later, narrower choice.
+    for (const box of form.elements.other_audiences) box.checked &&= box.value !== form.elements.audience.value;
     if (hasTypedText(form)) return;
     form.elements.text.value = isNote ? "" : form.dataset.defaultText;
     form.elements.subject.value = ""; // the subject of a discarded template may be meant for a narrower audience

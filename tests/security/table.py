@@ -617,6 +617,7 @@ INCIDENTS = {
     "status_pages:home_stream": SIGNED_IN,
     "status_pages:history": SIGNED_IN,
     "status_pages:subscription_options": SIGNED_IN,
+    "status_pages:follow_all": SIGNED_IN,
     "status_pages:status": REQUIRES_SEE,
     "status_pages:status_poll": REQUIRES_SEE,
     "status_pages:status_stream": REQUIRES_SEE,

@@ -50,9 +50,9 @@ def test_phases_follow_incident_state(incident, ian):
     lifecycle.start_recovery(incident)
     page_status = build_status(reload_incident(incident))
     assert page_status.phase_label == "Mitigating"
-    assert "rolling back a recent change" in page_status.phase_text
+    assert page_status.phase_text == "We are working to restore the service."
     lifecycle.start_monitoring(incident)
-    assert "The change has been rolled back." in build_status(reload_incident(incident)).phase_text
+    assert build_status(reload_incident(incident)).phase_text == "We are monitoring the results."
     lifecycle.resolve(incident, by=ian)
     assert build_status(reload_incident(incident)).impacts[0].state == "working"
 

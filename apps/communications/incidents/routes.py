@@ -93,6 +93,8 @@ def _should_send_now(route: Route, update: Update) -> bool:
 
     A route that received an earlier update always receives the resolution.
     """
+    if update.has_team_copy and route.audience == Visibility.INTERNAL:
+        return False
     if update.phase == IncidentState.RESOLVED:
         earlier = Notification.objects.filter(build_incident_filter(update.incident_id), route=route)
         return earlier.exists() or route.timing == RouteTiming.AT_ONCE

@@ -304,7 +304,7 @@ class ResolveForm(forms.Form):
         required=False,
         max_length=4000,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Internal. Stakeholders see only that the incident is resolved.",
+        help_text="Internal. Stakeholders do not see it.",
     )
     resolved_at = LocalDateTimeField(label="End time", required=False, help_text="In your time zone. Defaults to now.")
 

@@ -29,11 +29,18 @@ from apps.timeline.models import Event
 def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause | None = None) -> None:
     """Stop the run for an operator's decision. Nothing is sent until then."""
     with leased_run.fenced_if_unchanged() as run:
-        mark_needs_operator(run, leased_run.steps[position], reason, cause)
+        step = leased_run.steps[position]
+        is_planned = step.kind == "human" and step.state in STEP_IN_PROGRESS_STATES
+        mark_needs_operator(run, step, reason, cause, is_planned=is_planned)
 
 
-def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | None = None) -> None:
-    """Stop the run at this step until an operator decides. Call in a transaction that has locked the run's row."""
+def mark_needs_operator(
+    run: Rollback, step: Step, reason: str, cause: Cause | None = None, *, is_planned: bool = False
+) -> None:
+    """Stop the run at this step until an operator decides. Call in a transaction that has locked the run's row.
+
+    `is_planned` means that nothing went wrong: the run has reached a manual step.
+    """
     is_automated_step_running = step.state in STEP_IN_PROGRESS_STATES and step.kind != "human"
     if is_automated_step_running:
         transition_step(step, StepState.UNKNOWN, message=reason, cause=cause)
@@ -41,7 +48,15 @@ def mark_needs_operator(run: Rollback, step: Step, reason: str, cause: Cause | N
         step.cause = cause
         update(step, ("cause",))
     transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
-    record_run_event(events.NEEDS_OPERATOR, run, by=SYSTEM, title=run.title, reason=reason, position=step.position)
+    record_run_event(
+        events.NEEDS_OPERATOR,
+        run,
+        by=SYSTEM,
+        title=run.title,
+        reason=reason,
+        position=step.position,
+        is_planned=is_planned,
+    )
 
 
 def get_current_step(run: Rollback) -> Step:

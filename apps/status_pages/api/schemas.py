@@ -45,7 +45,7 @@ class StatusUpdateResponse(ResponseSchema):
             subject=update.subject or None,
             text=update.text,
             channel=update.channel or None,
-            author=update.author.name if update.author else None,
+            author=update.author_name,
             created_at=update.created_at,
             next_update_at=update.next_update_at,
             corrected_at=update.corrected_at,
@@ -108,7 +108,7 @@ class IncidentSubscriptionResponse(ResponseSchema):
 
 
 class SubscriberResponse(ResponseSchema):
-    """An email subscription to the status page, or to one incident."""
+    """An email subscription to the status page, to one incident, or to all incidents that a user can see."""
 
     id: UUID
     address: str

@@ -51,7 +51,12 @@ class StatusPageExclusion(rest_api.Body):
 class NewUpdate(rest_api.Body):
     """A status update, given as text or as a template name. `text` takes precedence."""
 
-    audience: Annotated[str, rest_api.OneOf(Visibility)]
+    audience: Annotated[str, rest_api.OneOf(Visibility)] | None = Field(
+        None, description="Required unless `audiences` is given"
+    )
+    audiences: list[Annotated[str, rest_api.OneOf(Visibility)]] = Field(
+        [], max_length=3, description="Posts to each of these. The response describes the update for the widest"
+    )
     text: str = ""
     subject: str | None = Field(
         None,
@@ -194,10 +199,10 @@ def exclude_from_status_page(
 def _post_update(
     request: Request, incident: Incident, body: NewUpdate, text: str, channel: str, subject: str
 ) -> Status[StatusUpdateResponse | PendingUpdateResponse]:
-    outcome = lifecycle.post_update(
+    outcome = lifecycle.post_to_audiences(
         incident,
+        body.audiences if body.audience is None else [body.audience, *body.audiences],
         by=request.actor,
-        audience=body.audience,
         text=text,
         next_update_minutes=body.next_update_minutes,
         phase=body.phase,

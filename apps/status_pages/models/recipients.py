@@ -9,7 +9,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 
 
 class Subscription(OrganisationRow):
-    """A double opt-in email subscription to all public updates, or to one incident's updates."""
+    """An email subscription to all public updates, to one incident, or to every incident that `person` can see."""
 
     email = models.CharField(max_length=254, db_column="address")
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="subscriptions")  # single incident
@@ -30,11 +30,16 @@ class Subscription(OrganisationRow):
             models.UniqueConstraint(
                 fields=["organisation", "email", "incident"],
                 nulls_distinct=False,
+                condition=Q(person=None) | Q(incident__isnull=False),
                 name="one_subscription_per_address",
             ),
+            models.UniqueConstraint(
+                fields=["organisation", "person"],
+                condition=Q(incident=None),
+                name="one_standing_subscription_per_person",
+            ),
             models.CheckConstraint(
-                condition=Q(link=None, person=None) | Q(incident__isnull=False),
-                name="non_public_subscription_has_incident",
+                condition=Q(link=None) | Q(incident__isnull=False), name="link_subscription_has_incident"
             ),
         ]
 

@@ -28,6 +28,8 @@ class Update(OrganisationRow):
     mailed_at = models.DateTimeField(null=True)  # when queued for subscribers
     corrected_at = models.DateTimeField(null=True)  # the original text is in the audit log
     channel = models.CharField(max_length=120, blank=True, db_default="")  # chat channel, for internal updates
+    is_automatic = models.BooleanField(default=False, db_default=False)  # an author only requested its approval
+    has_team_copy = models.BooleanField(default=False, db_default=False)  # also posted as an internal update
 
     class Meta:
         db_table = "communications_update"
@@ -44,8 +46,12 @@ class Update(OrganisationRow):
 
     @property
     def phase_label(self) -> str:
-        """The display name of the phase."""
         return str(IncidentState(self.phase).label)
+
+    @property
+    def author_name(self) -> str | None:
+        """The name of the person who wrote it, if a person did."""
+        return self.author.name if self.author and not self.is_automatic else None
 
     @property
     def headline(self) -> str:
@@ -65,6 +71,8 @@ class PendingUpdate(OrganisationRow):
     text = models.TextField()
     next_update_minutes = models.PositiveIntegerField(null=True)
     corrects = TenantForeignKey(Update, null=True, related_name="+")  # the update that this one corrects
+    is_automatic = models.BooleanField(default=False, db_default=False)
+    has_team_copy = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -90,7 +98,6 @@ class PendingUpdate(OrganisationRow):
 
     @property
     def phase_label(self) -> str:
-        """The display name of the phase."""
         return str(IncidentState(self.phase).label)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -43,6 +44,7 @@ from apps.status_pages.status_page.components import (
 )
 from apps.status_pages.status_page.incident_entries import PublicEntry, list_entries
 from apps.status_pages.updates.incident_status import WORST_FIRST
+from apps.status_pages.updates.run_status import describe_maintenance_mode, with_plans
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
 
@@ -75,6 +77,14 @@ class PublicIncident:
     def is_update_overdue(self) -> bool:
         due_at = self.incident.next_update_at
         return due_at is not None and due_at < timezone.now()
+
+    @cached_property
+    def maintenance_text(self) -> str:
+        """A sentence while a run keeps one of the page's components in maintenance mode."""
+        if self.incident.state != IncidentState.ROLLING_BACK:
+            return ""
+        environment_ids = [affected.environment_id for affected in self.names_by_environment]
+        return describe_maintenance_mode(with_plans(self.incident.rollbacks.filter(environment__in=environment_ids)))
 
     @property
     def duration_seconds(self) -> float:

@@ -150,8 +150,10 @@ def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> lis
     queryset = _get_subscriptions(incident, audience, scope.get_environment_ids(incident))
     queryset = queryset.select_related("link", "person")
     followers_by_email: dict[str, Subscription] = {}
-    # If an address has several subscriptions, prefer one to the incident over one to the whole page.
-    for subscription in queryset.order_by("email", F("incident").desc(nulls_last=True)):
+    # If an address has several subscriptions, prefer one to the incident, then a standing one, then one to the page.
+    for subscription in queryset.order_by(
+        "email", F("incident").desc(nulls_last=True), F("person").asc(nulls_last=True)
+    ):
         if can_still_view(subscription, incident):
             followers_by_email.setdefault(subscription.email, subscription)
     return list(followers_by_email.values())
@@ -184,6 +186,7 @@ def _build_subscriber_filter(incident: Incident, audience: str, environment_ids:
     condition = of_incident & Q(link__in=active_links)  # subscribed through a share link
     if audience != Visibility.INTERNAL:
         condition |= of_incident & Q(person__isnull=False)  # subscribed from a user account
+        condition |= subscriptions.IS_STANDING
     if audience == Visibility.PUBLIC:
         condition |= _build_page_subscriber_filter(incident, environment_ids)
     return condition

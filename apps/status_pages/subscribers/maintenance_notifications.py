@@ -133,7 +133,9 @@ def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
 def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
     """Return the status page subscriptions that follow at least one affected component."""
     affected_components = maintenance.components.announced().values("component")
-    queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
+    queryset = Subscription.objects.filter(
+        organisation_id=maintenance.organisation_id, incident=None, person=None, paused_at=None
+    )
     queryset = queryset.filter(subscriptions.build_component_filter(affected_components), confirmed_at__isnull=False)
     return queryset.order_by("email")
 

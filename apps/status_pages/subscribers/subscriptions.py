@@ -41,6 +41,7 @@ RATE_LIMIT_WINDOW = timedelta(hours=1)
 MAX_PER_IP, MAX_PER_EMAIL, MAX_UNCONFIRMED = 20, 5, 500  # requests per window
 RETENTION_AFTER_RESOLUTION = timedelta(days=30)  # for single-incident subscriptions
 MAX_EMAIL_LENGTH = 254
+IS_STANDING = Q(incident=None, person__isnull=False)  # to every incident that the person can see
 
 
 def get_email_connection(organisation: Organisation) -> Connection | None:
@@ -79,11 +80,11 @@ def request_subscription(
     now = timezone.now()
     if connection is None:
         raise ApplicationError(f"Email subscriptions are not enabled for {organisation.name}. Nothing was changed.")
-    existing = Subscription.objects.filter(organisation=organisation, email=email, incident=incident)
+    existing = Subscription.objects.filter(~IS_STANDING, organisation=organisation, email=email, incident=incident)
     if recent := existing.filter(requested_at__gt=now - RESEND_COOLDOWN).first():
         return recent  # its confirmation email was only just sent
     _enforce_rate_limits(organisation, email)
-    subscription, _ = Subscription.objects.select_for_update().update_or_create(
+    subscription, _ = existing.select_for_update().update_or_create(
         organisation=organisation, email=email, incident=incident, defaults={"requested_at": now}
     )
     if subscription.confirmed_at is None:
@@ -97,23 +98,22 @@ def request_subscription(
 
 
 @transaction.atomic
-def follow_incident(incident: Incident, *, by: Person) -> Subscription:
-    """Subscribe a signed-in person to an incident's stakeholder updates. Idempotent.
+def follow_incident(incident: Incident | None, *, by: Person) -> Subscription:
+    """Subscribe a signed-in person to the stakeholder updates of an incident or, with None, of all. Idempotent.
 
     Their email address is already verified, so no confirmation is sent. Raises ApplicationError if subscriptions are
     disabled.
     """
-    if get_email_connection(incident.organisation) is None:
-        raise ApplicationError(
-            f"Email subscriptions are not enabled for {incident.organisation.name}. Nothing was changed."
-        )
+    if get_email_connection(by.organisation) is None:
+        raise ApplicationError(f"Email subscriptions are not enabled for {by.organisation.name}. Nothing was changed.")
     now = timezone.now()
-    subscription, _ = Subscription.objects.update_or_create(
-        organisation_id=incident.organisation_id,
-        email=_clean_email(by.email),
+    email = _clean_email(by.email)
+    existing = Subscription.objects.filter(email=email) if incident else Subscription.objects.filter(person=by)
+    subscription, _ = existing.update_or_create(
+        organisation_id=by.organisation_id,
         incident=incident,
-        defaults={"person": by, "paused_at": None, "pause_reason": ""},
-        create_defaults={"person": by, "requested_at": now, "confirmed_at": now},
+        defaults={"person": by, "email": email, "paused_at": None, "pause_reason": ""},
+        create_defaults={"person": by, "email": email, "requested_at": now, "confirmed_at": now},
     )
     if subscription.confirmed_at:
         return subscription
@@ -190,10 +190,11 @@ def pause(organisation_id: UUID, emails: Collection[str], reason: str) -> int:
 
 
 def get_unsubscribe_url(person: Person, incident: Incident) -> str:
-    """Return the URL of the person's active subscription to the incident, or an empty string."""
-    subscription = Subscription.objects.filter(
-        build_incident_filter(incident.pk), person=person, paused_at=None
-    ).first()
+    """Return the URL of the person's active subscription that covers the incident, or an empty string."""
+    covers_incident = build_incident_filter(incident.pk) | IS_STANDING
+    subscription = (
+        Subscription.objects.filter(covers_incident, person=person, paused_at=None).order_by("incident").first()
+    )
     return get_subscription_url(subscription) if subscription else ""
 
 
@@ -214,6 +215,8 @@ def describe_topic(subscription: Subscription) -> str:
     """Describe what a subscription covers: an incident, selected components or everything."""
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
+    if subscription.person_id:
+        return "all incidents (stakeholder)"
     names = ", ".join(selection.component.name for selection in subscription.components.all())
     if names:
         return names

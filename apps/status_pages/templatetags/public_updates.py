@@ -1,11 +1,14 @@
-"""Template tags for the incident page's status updates and its prompt to inform the public."""
+"""Template tags for the incident page's status updates and its prompts to inform stakeholders and the public."""
 
 from __future__ import annotations
 
 from django import template
 
+from apps.accounts.models import Person
 from apps.incidents.models import Incident
-from apps.status_pages.updates import unannounced_incidents
+from apps.status_pages.permissions import may_post_update, may_write_update
+from apps.status_pages.updates import approval, data_loss, resolution, unannounced_incidents
+from apps.status_pages.updates.posting import AUDIENCE_LABELS
 
 register = template.Library()
 register.simple_tag(unannounced_incidents.needs_public_decision)
@@ -15,3 +18,30 @@ register.simple_tag(unannounced_incidents.needs_public_decision)
 def public_update_waiver(incident: Incident) -> object:
     """Return the decision not to publish the incident, with its author and reason, or None."""
     return getattr(incident, "public_update_waiver", None)
+
+
+@register.inclusion_tag("status_pages/_data_loss_prompt.html")
+def data_loss_prompt(incident: Incident | None, person: Person) -> dict[str, object]:
+    """Ask someone who may write to stakeholders to tell them of lost data, until an update has been posted."""
+    incident = incident and (incident.merged_into or incident)
+    if incident is None or not may_write_update(person, incident):
+        return {}
+    return {
+        "incident": incident,
+        "draft": data_loss.draft_data_loss_update(incident),
+        "template_name": data_loss.TEMPLATE_NAME,
+        "may_post_update": may_post_update(person, incident),
+    }
+
+
+@register.inclusion_tag("status_pages/_resolution_preview.html")
+def resolution_preview(incident: Incident) -> dict[str, object]:
+    """Show the update that resolving the incident posts, if it posts one."""
+    audience = resolution.find_resolution_audience(incident)
+    if audience is None:
+        return {}
+    return {
+        "audience": AUDIENCE_LABELS[audience],
+        "text": resolution.get_resolution_text(incident),
+        "needs_approval": approval.get_required_approval(incident, audience) is not None,
+    }

@@ -34,7 +34,7 @@ from apps.incidents.models import Incident
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
-from apps.timeline.audit_log import System, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Visibility
 
 KIND = "message.external"
@@ -112,7 +112,7 @@ def describe_required_approvers(incident: Incident) -> dict[str, str]:
 
 def request_approval(
     incident: Incident,
-    fields: Mapping[str, str],
+    fields: Mapping[str, str | bool],
     *,
     by: Principal,
     next_update_minutes: int | None,
@@ -158,7 +158,7 @@ def request_approval(
     record_event(
         events.UPDATE_PROPOSED,
         pending_update,
-        by=by,
+        by=SYSTEM if pending_update.is_automatic else by,
         incident=incident,
         whom=audience_label,
         text=pending_update.text,
@@ -175,11 +175,13 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
         apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
-    fields = {
+    fields: dict[str, str | bool] = {
         "audience": pending_update.audience,
         "phase": pending_update.phase,
         "subject": pending_update.subject,
         "text": pending_update.text,
+        "is_automatic": pending_update.is_automatic,
+        "has_team_copy": pending_update.has_team_copy,
     }
     try:
         publish_update(

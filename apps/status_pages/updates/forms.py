@@ -16,14 +16,19 @@ from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
 from apps.incidents.views.forms import NoteForm
 from apps.status_pages.permissions import may_post_update, may_write_update
-from apps.status_pages.status_labels import PHASES
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
+from apps.status_pages.updates.run_status import describe_phase
 from apps.timeline.models import Visibility
 
 AUDIENCE_CHOICES = (
     (Visibility.STAKEHOLDER, "Stakeholders (stakeholder page)"),
     (Visibility.PUBLIC, "Public (status page)"),
     (Visibility.INTERNAL, "Team (timeline only)"),
+)
+OTHER_AUDIENCE_CHOICES = (
+    (Visibility.INTERNAL, "Team"),
+    (Visibility.STAKEHOLDER, "Stakeholders"),
+    (Visibility.PUBLIC, "Public"),
 )
 NEXT_UPDATE_CHOICES = (
     ("15", "In 15 minutes"),
@@ -46,6 +51,9 @@ class UpdateForm(forms.Form):
     """A status update: text, audience, phase and time of the next update."""
 
     audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
+    other_audiences = forms.MultipleChoiceField(
+        label="Also send to", required=False, choices=OTHER_AUDIENCE_CHOICES, widget=forms.CheckboxSelectMultiple
+    )
     subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     text = forms.CharField(
         label="Message",
@@ -106,7 +114,7 @@ class ComposerForm(UpdateForm):
     @cached_property
     def default_update_text(self) -> str:
         """The suggested text of the incident's first update. Empty once it has one."""
-        return "" if self.incident.updates.exists() else PHASES.get(IncidentState(self.incident.state), "")
+        return "" if self.incident.updates.exists() else describe_phase(self.incident)
 
     @property
     def is_note(self) -> bool:
@@ -123,6 +131,8 @@ class ComposerForm(UpdateForm):
         return self.data.get("template")
 
     def clean(self) -> None:
+        if self["audience"].value() != Visibility.INTERNAL:
+            self.cleaned_data["channel"] = ""  # the field is hidden
         if not self.is_note:
             self.errors.pop("occurred_at", None)  # only notes show this field, so ignore its errors for a status update
             if self.files:

@@ -23,14 +23,16 @@ from apps.incidents.page.situation import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.status_pages.models import Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PHASES, STILL_OPEN
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, STILL_OPEN
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
     SETBACKS,
     Milestone,
     list_merged_milestones,
     list_milestones,
+    list_runs,
 )
+from apps.status_pages.updates.run_status import describe_maintenance_mode, describe_phase
 from apps.timeline import entries
 from apps.timeline.models import Event, Visibility
 
@@ -92,6 +94,7 @@ class IncidentStatus:
     incident: Incident
     impact_text: str
     phase_text: str
+    maintenance_text: str
     has_setback: bool
     impacts: list[ServiceImpact]
     chart: ChartData
@@ -156,12 +159,14 @@ def build_status(
     now = now or timezone.now()
     updates = _list_updates(incident, public=public, anonymous=anonymous)
     if survivor := incident.merged_into:
+        runs = list_runs(incident)  # the survivor's may have started before the merge
         milestones = list_merged_milestones(incident, survivor, include_runs=not public)
         monitoring_started_at = _find_monitoring_start(survivor)
         incident = with_survivor_state(incident, survivor)
     else:
         # Only signed-in readers also see the rollbacks of the duplicates that were merged into this incident.
-        milestones = list_milestones(incident, include_runs=not public, include_duplicates=not anonymous)
+        runs = list_runs(incident, include_duplicates=not anonymous)
+        milestones = list_milestones(incident, runs, include_runs=not public)
         monitoring_started_at = _find_monitoring_start(incident)
 
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
@@ -181,7 +186,8 @@ def build_status(
     return IncidentStatus(
         incident=incident,
         impact_text=format_error_rate(readings.error_percent) if show_error_rate else "",
-        phase_text=setback or PHASES[IncidentState(incident.state)],
+        phase_text=setback or describe_phase(incident, () if public or survivor else runs),
+        maintenance_text=describe_maintenance_mode(runs),
         has_setback=bool(setback),
         impacts=_list_impacts(incident, periods, monitoring_started_at, now, is_primary_healthy=is_healthy),
         chart=chart,

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import timedelta
+from typing import Any
 
 from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
@@ -30,6 +32,26 @@ MAX_TEXT_LENGTH = 4000
 MAX_SUBJECT_LENGTH = 200
 MAX_CHANNEL_LENGTH = 80
 DEDUPLICATION_WINDOW = timedelta(seconds=30)
+NARROWEST_FIRST: list[str] = [Visibility.INTERNAL, Visibility.STAKEHOLDER, Visibility.PUBLIC]
+
+
+@transaction.atomic
+def post_to_audiences(
+    incident: Incident, audiences: Collection[str], *, by: Principal, **fields: Any
+) -> Update | ApprovalRequest:
+    """Post one text to all of the audiences or to none, like `post_update`. Return the outcome for the widest.
+
+    A public update also reaches stakeholders, so they get no copy. The team does, because it waits for no approval.
+    """
+    if not audiences:
+        raise InvalidInputError("Select an audience.", field="audience")
+    for audience in audiences:
+        may_write_update(by, incident, audience).raise_if_denied()
+    widest = max(map(_validate_audience, audiences), key=NARROWEST_FIRST.index)
+    has_team_copy = Visibility.INTERNAL in audiences and widest != Visibility.INTERNAL
+    if has_team_copy:
+        post_update(incident, by=by, audience=Visibility.INTERNAL, **fields)
+    return post_update(incident, by=by, audience=widest, has_team_copy=has_team_copy, **fields)
 
 
 @transaction.atomic
@@ -43,6 +65,7 @@ def post_update(
     phase: str | None = None,  # defaults to the incident's state
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
+    has_team_copy: bool = False,  # the team has been sent the same text
 ) -> Update | ApprovalRequest:
     """Post a status update or, if a rule requires approval or `by` may not send updates, request approval instead.
 
@@ -52,18 +75,22 @@ def post_update(
     lock_rules_shared(incident.organisation_id)  # blocks changes to the approval rules until commit
     incident = lock_incident(incident.pk, incident.organisation_id)
     may_write_update(by, incident, audience).raise_if_denied()
-    fields = {
-        "audience": _validate_audience(audience),
-        "text": clean_text(text, "text", limit=MAX_TEXT_LENGTH),
-        "subject": clean_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False),
+    audience = _validate_audience(audience)
+    text = clean_text(text, "text", limit=MAX_TEXT_LENGTH)
+    subject = clean_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
+    fields: dict[str, str | bool] = {
+        "audience": audience,
+        "text": text,
+        "subject": subject,
         "phase": _validate_phase(phase or incident.state),
+        "has_team_copy": has_team_copy,
     }
-    if fields["audience"] == Visibility.INTERNAL and channel.strip():
+    if audience == Visibility.INTERNAL and channel.strip():
         may_post_update(by, incident).raise_if_denied()  # outsiders may read the channel
         fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
-    fact_check.validate_text(incident, fields["audience"], fields["text"])
-    if fields["subject"]:
-        fact_check.validate_text(incident, fields["audience"], fields["subject"], field="subject")
+    fact_check.validate_text(incident, audience, text)
+    if subject:
+        fact_check.validate_text(incident, audience, subject, field="subject")
 
     duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:

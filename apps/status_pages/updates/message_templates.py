@@ -17,6 +17,7 @@ from apps.health.status import format_percent
 from apps.incidents import affected, scope
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import rank_suspects
+from apps.playbooks.definition.effects import EffectKind, predict_kinds
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import Definition
@@ -25,8 +26,11 @@ from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
 from apps.releases.targets.candidates import find_rollback_target
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
+from apps.status_pages.updates import data_loss
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
+from apps.status_pages.updates.run_status import with_plans
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult
@@ -52,8 +56,10 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     """Return the message templates of the playbooks used by the incident's runs, newest run first.
 
     If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
+    A draft about any unannounced data loss comes first.
     """
-    runs = scope.get_runs_with_duplicates(incident).select_related("revision", "target", "previous", "requester")
+    runs = with_plans(scope.get_runs_with_duplicates(incident))
+    runs = runs.select_related("revision", "target", "previous", "requester")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[str, MessageTemplate] = {}
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
@@ -61,8 +67,13 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
         _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
     if not templates:
         variables = _get_incident_variables(incident, None)
+        may_roll_back = not latest_runs or any(get_planned_effects(run).release for run in latest_runs)
         for definition in _iter_published_definitions(incident):
-            _add_templates(templates, definition, variables)
+            if may_roll_back or EffectKind.RELEASE not in predict_kinds(definition):
+                _add_templates(templates, definition, variables)
+    if latest_runs and (text := data_loss.draft_data_loss_update(incident)):
+        draft = MessageTemplate(data_loss.TEMPLATE_NAME, Visibility.STAKEHOLDER, text, None, subject=data_loss.SUBJECT)
+        return [draft, *templates.values()]
     return list(templates.values())
 
 
@@ -124,7 +135,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
     target: Deployment | None
     if rollback:
         release = rollback.previous
-        target = rollback.target
+        target = rollback.target if get_planned_effects(rollback).release else None
     else:
         suspects = rank_suspects(incident)
         release = suspects[0].deployment if suspects else None

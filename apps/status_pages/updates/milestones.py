@@ -1,13 +1,13 @@
 """Milestones of an incident's stakeholder timeline, derived from its audit events.
 
-Only each event's kind, subject, time, state and stage numbers are read. Its text and other details, which contain step
-names, provider errors and reasons, never reach a stakeholder. A coordinated rollback appears as one rollback.
+Only an event's `EVENT_FIELDS` are read. Its text and other details, which contain step names, provider errors and
+reasons, never reach a stakeholder. A coordinated rollback appears as one rollback.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
@@ -22,6 +22,7 @@ from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
+from apps.status_pages.updates.run_status import get_noun, with_plans
 from apps.timeline.models import Event
 
 INCIDENT_MILESTONES = {
@@ -42,6 +43,7 @@ RUN_MILESTONES = {
     run_events.BLOCKED_BY_SHARED_FREEZE.name: "delayed",
     run_events.RESUMED.name: "resumed",
     run_events.STEP_STARTED.name: "resumed",
+    run_events.STEP_APPROVAL_REQUESTED.name: "resumed",
     run_events.ATTEMPT_INTENDED.name: "resumed",
     run_events.COMPENSATING.name: "undoing",
     run_events.FAILED.name: "failed",
@@ -63,7 +65,8 @@ GROUP_MILESTONES = {
 }
 GROUP_STATE_MILESTONES = {RollbackState.PAUSED.value: "delayed", RollbackState.RUNNING.value: "resumed"}
 FREEZE_EVENT_KINDS = frozenset({run_events.BLOCKED_BY_FREEZE.name, run_events.BLOCKED_BY_SHARED_FREEZE.name})
-EVENT_FIELDS = ("kind", "subject_id", "occurred_at", "details__state", "details__stage", "details__stages")
+DETAIL_KEYS = ("state", "stage", "stages", "is_planned")
+EVENT_FIELDS = ("kind", "subject_id", "occurred_at", *(f"details__{key}" for key in DETAIL_KEYS))
 RESOLUTIONS = ("resolved", "resolved_while_failing")
 SETBACKS = frozenset({"delayed", "undoing", "failed", "cancelled", "checks_failed"})
 
@@ -77,6 +80,7 @@ class EventRow(NamedTuple):
     state: str | None
     stage: int | None
     stages: int | None
+    is_planned: bool | None  # the run waits at a manual step of its plan
 
 
 @dataclass(frozen=True)
@@ -86,45 +90,52 @@ class Milestone:
     number: int  # position among the incident's milestones
     name: str
     created_at: datetime
-    run_kind: str = "rollback"
+    run_noun: str = status_labels.ROLLBACK.noun
     stage: int | None = None
     stages: int | None = None
 
     @property
     def label(self) -> str:
         template, _ = status_labels.MILESTONES[self.name]
-        return template.format(run=status_labels.RUN_NOUNS[self.run_kind]).capitalize()
+        return template.format(run=self.run_noun).capitalize()
 
     @property
     def text(self) -> str:
-        run = status_labels.RUN_NOUNS[self.run_kind]
         _, template = status_labels.MILESTONES[self.name]
-        text = template.format(run=run, stage=self.stage, stages=self.stages)
+        text = template.format(run=self.run_noun, stage=self.stage, stages=self.stages)
         has_multiple_stages = self.stages is not None and self.stages > 1
         if self.name == "started" and has_multiple_stages:
             return f"{text} It has {self.stages} stages."
         return text
 
 
+def list_runs(incident: Incident, *, include_duplicates: bool = False) -> list[Rollback]:
+    """`include_duplicates` adds the runs of duplicates that have the same environment, and so the same readers."""
+    condition = Q(incident=incident)
+    if include_duplicates:
+        condition = Q(incident__in=get_with_duplicates(incident.pk).filter(environment=incident.environment_id))
+    return list(with_plans(Rollback.objects.filter(condition)))
+
+
 def list_milestones(
-    incident: Incident, *, include_runs: bool = True, include_duplicates: bool = False
+    incident: Incident, runs: Sequence[Rollback] | None = None, *, include_runs: bool = True
 ) -> list[Milestone]:
     """Return the automatic entries of the incident's status timeline, derived from audit events, oldest first.
 
-    These are the incident's state changes and, with `include_runs`, the progress of its rollbacks.
-    `include_duplicates` adds the rollbacks of duplicates that have the same environment, and so the same readers.
+    These are the incident's state changes and, with `include_runs`, the progress of `runs`, by default its own.
     """
-    incident_filter = Q(incident=incident)
-    if include_duplicates:
-        incident_filter = Q(incident__in=get_with_duplicates(incident.pk).filter(environment=incident.environment_id))
+    runs = list_runs(incident) if runs is None else runs
+    incident_filter = Q(incident__in={incident.pk, *(run.incident_id for run in runs)})
     kind_filter = Q(incident=incident, kind__in=INCIDENT_MILESTONES)  # never the state changes of a duplicate
     if include_runs:
         kind_filter |= Q(kind__in=RUN_MILESTONES | GROUP_MILESTONES)
     events = Event.objects.filter(incident_filter, kind_filter).order_by("id")
 
-    runs = list(Rollback.objects.filter(incident_filter).values_list("pk", "kind", "group_id"))
-    run_kinds = {str(run_id): kind for run_id, kind, _ in runs}
-    group_id_by_run = {str(run_id): str(group_id) for run_id, _, group_id in runs if group_id}
+    runs_by_subject = defaultdict(list)
+    for run in runs:
+        runs_by_subject[str(run.group_id or run.pk)].append(run)
+    nouns = {subject_id: get_noun(members) for subject_id, members in runs_by_subject.items()}
+    group_id_by_run = {str(run.pk): str(run.group_id) for run in runs if run.group_id}
     event_rows = (EventRow(*values) for values in events.values_list(*EVENT_FIELDS))
 
     # An event's subject is the incident, a rollback run, or a group of runs that are coordinated in stages.
@@ -135,8 +146,7 @@ def list_milestones(
         if not _should_announce(name, event.kind, earlier_names):
             continue
         earlier_names.append(name)
-        run_kind = run_kinds.get(subject_id, "rollback")  # the default applies to the incident and to groups
-        milestone = Milestone(number=len(milestones) + 1, name=name, created_at=event.occurred_at, run_kind=run_kind)
+        milestone = Milestone(len(milestones) + 1, name, event.occurred_at, nouns.get(subject_id, Milestone.run_noun))
         if event.stages:  # only a group's events have a stage count
             milestone = replace(milestone, stage=event.stage, stages=event.stages)
         milestones.append(milestone)
@@ -166,15 +176,24 @@ def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> It
     A rollback of several environments is a group of runs, and is reported as one. `group_ids` maps its runs to it.
     """
     frozen_group_ids = set()  # groups that are currently reported as delayed by a deployment freeze
+    is_planned_by_run: dict[str, bool] = {}  # for each stopped run of a group, whether it waits at a manual step
     for event in events:
         group_id = group_ids.get(event.subject_id)
+        if group_id and RUN_MILESTONES.get(event.kind) in SETBACKS:
+            is_planned_by_run[event.subject_id] = bool(event.is_planned)
+        elif group_id:
+            is_planned_by_run.pop(event.subject_id, None)
+
         if event.kind in GROUP_MILESTONES:
             frozen_group_ids.discard(event.subject_id)  # the group's new state supersedes the delay
-            if name := _name_group_event(event):
+            stops = {planned for run_id, planned in is_planned_by_run.items() if group_ids[run_id] == event.subject_id}
+            if event.kind == group_events.NEEDS_OPERATOR.name and stops == {True}:
+                yield "resumed", event.subject_id, event
+            elif name := _name_group_event(event):
                 yield name, event.subject_id, event
         elif group_id is None:  # an event of the incident or of a standalone run
             name = INCIDENT_MILESTONES.get(event.kind) or RUN_MILESTONES[event.kind]
-            yield name, event.subject_id, event
+            yield "resumed" if event.is_planned else name, event.subject_id, event
         # The rest are events of a run in a group. Keep only those for which the group records no equivalent.
         elif event.kind in FREEZE_EVENT_KINDS:
             frozen_group_ids.add(group_id)

@@ -19,7 +19,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
 from apps.status_pages.models import Update
-from apps.timeline.audit_log import get_events_about, record_event
+from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.models import Visibility
 
 AUDIENCE_LABELS = {
@@ -34,7 +34,7 @@ MAX_NEXT_UPDATE_MINUTES = 7 * 24 * 60  # one week
 
 def publish_update(
     incident: Incident,
-    fields: Mapping[str, str],
+    fields: Mapping[str, str | bool],
     *,
     by: Actor,
     next_update_minutes: int | None,
@@ -59,7 +59,7 @@ def publish_update(
     record_event(
         events.UPDATE_POSTED,
         update,
-        by=by,
+        by=SYSTEM if update.is_automatic else by,
         incident=incident,
         visibility=update.audience,
         whom=AUDIENCE_LABELS[Visibility(update.audience)],
@@ -149,7 +149,7 @@ def _build_commitment(incident: Incident, update: Update, next_update: Update | 
     """Return the follow-up for `update`'s promise of a next update. Posting one or resolving completes it."""
     due_at = update.next_update_at
     title = "Post the next update"
-    owner = update.author.name if update.author else ""
+    owner = update.author_name or ""
     if next_update:
         url = f"{incident.status_url}#update-{next_update.pk}"
         return FollowUp(title, owner, due_at, completed_at=next_update.created_at, evidence=next_update.text, url=url)

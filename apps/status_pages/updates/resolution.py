@@ -48,10 +48,10 @@ def announce_resolution(event: Event) -> None:
 
 @transaction.atomic
 def post_resolution(incident: Incident) -> int:
-    """Post a "resolved" update to the widest audience informed so far, in the name of whoever resolved the incident.
+    """Post a "resolved" update to the widest audience informed so far, as the system.
 
-    Requests approval instead if the rules require it, and creates the follow-up checklist. Returns the number of
-    updates posted or submitted for approval: 1 or 0.
+    If the rules require approval, requests it on behalf of whoever resolved the incident. Creates the follow-up
+    checklist. Returns the number of updates posted or submitted for approval: 1 or 0.
     """
     lock_rules_shared(incident.organisation_id)
     incident = lock_incident(incident.pk, incident.organisation_id)
@@ -59,12 +59,17 @@ def post_resolution(incident: Incident) -> int:
     if audience is None:
         return 0
 
-    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": get_resolution_text(incident)}
+    fields: dict[str, str | bool] = {
+        "audience": str(audience),
+        "phase": str(RESOLVED_PHASE),
+        "text": get_resolution_text(incident),
+        "is_automatic": True,
+    }
     actor = _get_resolver(incident)
     required_approval = approval.get_required_approval(incident, audience)
     _create_follow_up_checklist(incident)
     if not required_approval:
-        publish_update(incident, fields, by=actor, next_update_minutes=None)
+        publish_update(incident, fields, by=SYSTEM, next_update_minutes=None)
     elif isinstance(actor, Person):
         approval.request_approval(
             incident, fields, by=actor, next_update_minutes=None, policy_decision=required_approval
@@ -76,11 +81,16 @@ def post_resolution(incident: Incident) -> int:
 
 def find_audience_awaiting_resolution(incident: Incident) -> Visibility | None:
     """Return the widest external audience of a resolved incident, or None if no resolution update is due."""
+    return find_resolution_audience(incident) if incident.state == RESOLVED_PHASE else None
+
+
+def find_resolution_audience(incident: Incident) -> Visibility | None:
+    """Return the audience to which resolving the incident posts an update, if any."""
     external_updates = Update.objects.filter(build_incident_filter(incident.pk)).exclude(audience=Visibility.INTERNAL)
     audiences = set(external_updates.values_list("audience", flat=True))
     if playbook_messages.list_status_page_entries(incident):  # a playbook announced it on an external status page
         audiences.add(Visibility.PUBLIC)
-    if incident.state != RESOLVED_PHASE or incident.merged_into_id or not audiences:
+    if incident.merged_into_id or not audiences:
         return None
     audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
     if _is_resolution_posted(incident, external_updates.filter(audience=audience)):

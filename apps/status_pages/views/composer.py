@@ -70,6 +70,9 @@ def _insert_template(values: dict[str, str], template: MessageTemplate, form: Co
     typed_text = values.get("text", "").strip()
     selected_audience = values.get("audience", "")
     values.update(get_template_values(template))
+    values.pop("other_audiences", None)  # they were selected for another text
+    if form.incident.resolved_at:
+        values["next_update_minutes"] = ""  # none can be scheduled
     if not typed_text or typed_text == form.default_update_text:
         return
     values["text"] = f"{typed_text}\n\n{template.text}"

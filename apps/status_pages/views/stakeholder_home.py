@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from django.contrib import messages
 from django.http import HttpResponse, StreamingHttpResponse
-from django.shortcuts import render
-from django.views.decorators.http import require_GET
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
@@ -12,6 +13,8 @@ from apps.core.list_pages import search_queryset
 from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
 from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, get_incidents
+from apps.status_pages.subscribers.email_texts import get_subscription_url
+from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.live import stream
 
 
@@ -48,11 +51,21 @@ def incident_history(request: Request) -> HttpResponse:
 
 @require_GET
 def subscription_options(request: Request) -> HttpResponse:
-    """Offer emails about each visible open incident, and the public status page's subscriptions."""
+    """Offer emails about all incidents or one that is open, and the public status page's subscriptions."""
     subscriptions = Subscription.objects.filter(person=request.person, paused_at=None)
+    standing = subscriptions.filter(incident=None).first()
     context = {
         "status_page": StatusPage.objects.filter(organisation=request.organisation).first(),
         "incidents": get_incidents(request.organisation, get_visibility(request.person)).active(),
+        "standing_url": get_subscription_url(standing) if standing else "",
         "subscribed_ids": set(subscriptions.values_list("incident_id", flat=True)),
     }
     return render(request, "status_pages/subscription_options.html", context)
+
+
+@require_POST
+def follow_all_incidents(request: Request) -> HttpResponse:
+    """Subscribe the user to the stakeholder updates of every incident that they can see, now or later."""
+    follow_incident(None, by=request.person)
+    messages.success(request, f"Subscribed. Updates will be sent to {request.person.email}.")
+    return redirect("status_pages:subscription_options")

@@ -143,6 +143,6 @@ def _make_private(response: HttpResponse) -> HttpResponse:
 
 
 def _list_selectable_components(subscription: Subscription) -> list[Component]:
-    """Return the components to choose from, or none for a single-incident subscription."""
+    """Return the components to choose from, or none unless the subscription is to the status page."""
     components = Component.objects.active().filter(organisation_id=subscription.organisation_id)
-    return [] if subscription.incident_id else list(components)
+    return [] if subscription.incident_id or subscription.person_id else list(components)

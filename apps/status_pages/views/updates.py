@@ -79,6 +79,8 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
     templates = list_templates(incident)
     template = _get_selected_template(request, incident, templates)
     initial = get_template_values(template) if template else {"audience": request.GET.get("audience", "")}
+    if incident.resolved_at:
+        initial["next_update_minutes"] = ""  # none can be scheduled
     form = UpdateForm(request.POST or None, initial=initial)
     if form.is_valid():
         with capture_form_errors(form):
@@ -148,7 +150,8 @@ def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse
 def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str:
     """Post the update in a valid form, or request its approval. Return the URL to redirect to."""
     fields = {name: form.cleaned_data[name] for name in UpdateForm.base_fields}
-    outcome = lifecycle.post_update(incident, by=request.person, **fields)
+    audiences = [fields.pop("audience"), *fields.pop("other_audiences")]
+    outcome = lifecycle.post_to_audiences(incident, audiences, by=request.person, **fields)
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The update will be published once it is approved.")
         return reverse("status_pages:pending_updates", args=[incident.pk])

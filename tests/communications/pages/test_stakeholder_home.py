@@ -71,7 +71,7 @@ def test_restricted_viewer_sees_only_their_services(open_status_page, mail, inci
 def test_outdated_update_is_shown_with_the_current_phase(incident, ian, stella, browser_for):
     post_update(incident, by=ian, audience="stakeholder", text="We are looking into it.")
     lifecycle.start_recovery(incident)
-    assert b"We are rolling back" in browser_for(stella).get("/").content
+    assert b"We are working to restore" in browser_for(stella).get("/").content
 
 
 def test_public_placeholder_update_follows_the_status(open_status_page, environment):
