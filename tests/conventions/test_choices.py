@@ -53,6 +53,8 @@ FORM_TO_API_FIELD = {
     "UpdateForm.audience": "create_update audience",
     "UpdateForm.phase": "create_update phase",
     "ComposerForm.phase": "create_update phase",
+    "UpdateForm.other_audiences": "create_update audiences",
+    "ComposerForm.other_audiences": "create_update audiences",
     "ChannelMentionForm.channel_severities": "set_mention_policy channel_severities",
     "ChannelMentionForm.here_severities": "set_mention_policy here_severities",
 }

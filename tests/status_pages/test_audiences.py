@@ -1,0 +1,87 @@
+"""One post for several audiences, and one subscription for all incidents."""
+
+from __future__ import annotations
+
+import pytest
+from django.urls import reverse
+
+from apps.approvals.ballot import Ballot
+from apps.approvals.requests.lifecycle import cast_vote
+from apps.communications.incidents.routes import create_route
+from apps.core.exceptions import InvalidInputError
+from apps.incidents import lifecycle
+from apps.status_pages.models import PendingUpdate, Subscription, Update
+from apps.status_pages.subscribers import subscriptions
+from apps.status_pages.subscribers.email_texts import get_subscription_token
+from apps.status_pages.subscribers.mailing import list_followers
+from apps.status_pages.updates.lifecycle import post_to_audiences, post_update
+from apps.timeline.consumers import consume_events
+from tests.accounts.factories import PersonFactory
+from tests.communications.support.external_messages import cleo, rule
+from tests.communications.support.subscribing import amy, api_environment, create_subscriptions, mail, organisation
+from tests.incidents.factories import IncidentFactory
+
+__all__ = ["amy", "api_environment", "cleo", "mail", "organisation", "rule"]
+EVERYONE = ["internal", "stakeholder", "public"]
+
+
+def test_team_does_not_wait_for_approval_and_no_one_is_notified_twice(
+    incident, ian, cleo, rule, amy, mail, api_client_for
+):
+    routes = [
+        create_route(
+            incident.organisation, by=amy, connection=mail, name=name, audience=name, recipients=[f"{name}@a.example"]
+        )
+        for name in EVERYONE
+    ]
+    response = api_client_for(ian).post(f"/incidents/{incident.pk}/updates", {"audiences": EVERYONE, "text": "One"})
+    assert (response.status_code, response.json()["audience"]) == (202, "public")
+    consume_events()
+    assert [route.notifications.exclude(update=None).count() for route in routes] == [1, 0, 0]
+
+    request = PendingUpdate.objects.get().approval_request
+    cast_vote(request, Ballot("approve", request.content_hash), by=cleo)
+    consume_events()
+    assert [route.notifications.exclude(update=None).count() for route in routes] == [1, 1, 1]
+
+
+def test_composer_posts_to_the_selected_audiences(incident, ian, browser_for):
+    fields = {"audience": "internal", "other_audiences": ["stakeholder"], "text": "One"}
+    browser_for(ian).post(reverse("status_pages:compose", args=[incident.pk]), fields)
+    assert sorted(Update.objects.values_list("audience", flat=True)) == ["internal", "stakeholder"]
+
+
+@pytest.mark.parametrize("audiences", [[], ["internal", "friends"], ["internal", "public"]])
+def test_nothing_is_posted_if_one_audience_is_refused(incident, ian, audiences):
+    lifecycle.start_recovery(incident)
+    with pytest.raises(InvalidInputError):
+        post_to_audiences(incident, audiences, by=ian, text="It is fixed.")  # premature, except for the team
+    assert not Update.objects.exists()
+
+
+def test_approved_resolution_is_not_attributed_to_the_resolver(incident, ian, cleo, rule):
+    request = post_update(incident, by=ian, audience="stakeholder", text="One")
+    cast_vote(request, Ballot("approve", request.content_hash), by=cleo)
+    lifecycle.resolve(incident, by=ian)
+    consume_events()
+    request = PendingUpdate.objects.get(phase="resolved").approval_request
+    cast_vote(request, Ballot("approve", request.content_hash), by=cleo)
+    assert Update.objects.get(phase="resolved").author_name is None
+
+
+def test_standing_subscription_covers_later_visible_incidents_once(organisation, environment, stella, browser_for):
+    for _ in range(2):
+        response = browser_for(stella).post(reverse("status_pages:follow_all"), follow=True)
+    standing = Subscription.objects.get()
+    assert get_subscription_token(standing) in response.text
+    subscriptions.follow_incident(None, by=PersonFactory(organisation=organisation, roles=[]))
+    [public] = create_subscriptions(organisation, stella.email)
+
+    incident = IncidentFactory(environment=environment)
+    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [standing], [standing]]
+    single = subscriptions.follow_incident(incident, by=stella)
+    assert list_followers(incident, "stakeholder") == [single]
+
+    for subscription in (single, standing):
+        subscriptions.unsubscribe(get_subscription_token(subscription))
+    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], [public]]
