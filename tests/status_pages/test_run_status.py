@@ -17,6 +17,7 @@ from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import render_template
 from apps.timeline.consumers import consume_events
+from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import scenario
 
@@ -26,7 +27,7 @@ version: 1
 slug: recovery
 name: Recovery
 update_cadence_minutes: 10
-approvals: {all_of: [founder, client-success-lead]}
+approvals: {all_of: [cto, security-specialist]}
 steps:
   - {name: Turn off the feature, use: flags.flags_off, with: {flags: "{release.flags}"}}
   - {name: Restore the backup, manual: Restore it., risk: destructive, restores: true}
@@ -43,6 +44,8 @@ def test_only_a_release_switch_is_called_a_rollback():
 
 def test_manual_restore_is_progress_and_prompts_until_a_person_posts(scenario, browser_for):
     incident, browser = scenario.incident, browser_for(scenario.rae)
+    scenario.ava = PersonFactory(organisation=scenario.organisation, roles=["cto"])
+    scenario.cleo = PersonFactory(organisation=scenario.organisation, roles=["security-specialist"])
     run = scenario.approve(scenario.propose(PLAYBOOK))
     assert draft_data_loss_update(incident) == ""
     incident.refresh_from_db()

@@ -33,13 +33,14 @@ def get_noun(runs: Iterable[Rollback]) -> str:
 def describe_phase(incident: Incident, runs: Sequence[Rollback] | None = None) -> str:
     """Describe the incident's phase by what its active runs do, or by what its latest run is verified to have done."""
     phase = IncidentState(incident.state)
-    if phase not in (IncidentState.ROLLING_BACK, IncidentState.MONITORING):
-        return PHASES[phase]
     if runs is None:
-        runs = list(with_plans(incident.rollbacks.all()))
-    if phase == IncidentState.ROLLING_BACK:
-        effects = [effect for run in runs if run.state in ACTIVE_STATES for effect in get_planned_effects(run).main]
-        return _join(_get_text(effect).ongoing for effect in effects) or PHASES[phase]
+        is_recovering = phase in (IncidentState.ROLLING_BACK, IncidentState.MONITORING)
+        runs = list(with_plans(incident.rollbacks.all())) if is_recovering else []
+    effects = [effect for run in runs if run.state in ACTIVE_STATES for effect in get_planned_effects(run).main]
+    if effects and phase != IncidentState.RESOLVED:  # a hotfix runs in any phase
+        return _join(_get_text(effect).ongoing for effect in effects) or PHASES[IncidentState.ROLLING_BACK]
+    if phase != IncidentState.MONITORING:
+        return PHASES[phase]
     succeeded = [run for run in runs if run.state == RollbackState.SUCCEEDED]
     latest_run = max(succeeded, key=lambda run: run.finished_at or run.proposed_at, default=None)
     effects = list(get_effects(latest_run).main) if latest_run else []
