@@ -27,6 +27,7 @@ from apps.incidents.api.schemas import serialize_summary
 from apps.incidents.models import Incident, Note
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import clean_text
+from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.tracking import host_polling
@@ -146,7 +147,7 @@ def _get_duplicates(incident: Incident, revision: Revision, arguments: ProposalA
 
     The latter count so that a call repeated after a successful rollback does not roll back one more release.
     """
-    inputs = proposals.validate_inputs(get_definition(revision), arguments.inputs)
+    inputs = validate_inputs(get_definition(revision), arguments.inputs)
     runs = Rollback.objects.filter(
         incident=incident, environment=incident.environment, revision__playbook=revision.playbook, inputs=inputs
     )

@@ -22,6 +22,7 @@ from apps.deployments.permissions import get_release_visibility
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
+from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.models import Playbook
 from apps.releases.targets import candidates
 from apps.releases.tracking import host_polling
@@ -122,7 +123,7 @@ def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
     if (definition.inputs or lacks_target) and playbook.slug != submission.context.get("playbook"):
         notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
         return build_proposal_form(person, incident, submission.values, notice)
-    proposals.validate_inputs(definition, _read_inputs(definition, submission.values))
+    validate_inputs(definition, _read_inputs(definition, submission.values))
     return PLANNING_MESSAGE
 
 

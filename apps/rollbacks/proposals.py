@@ -30,11 +30,9 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import mark_required_inputs, resolve_inputs
+from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
 from apps.rollbacks import checklists, events, paused_runs, permissions
@@ -408,16 +406,6 @@ def _require_can_replan(rollback: Rollback, by: Person) -> None:
             code="not_requester",
             state=rollback.state,
         )
-
-
-def validate_inputs(definition: Definition, raw_inputs: Mapping[str, object]) -> dict[str, str | list[str]]:
-    """Return the inputs with the playbook's defaults applied. Raises `InvalidInputError` naming the field."""
-    try:
-        inputs = resolve_inputs(definition, raw_inputs)  # these select the steps, which may require more inputs
-        return resolve_inputs(mark_required_inputs(definition, inputs), inputs)
-    except InvalidPlaybookError as error:
-        problem = error.problems[0]
-        raise InvalidInputError(problem.message, field=problem.path) from error
 
 
 def _store_plan(proposal_input: ProposalInput, draft: PlanDraft) -> Plan:

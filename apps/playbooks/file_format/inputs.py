@@ -11,6 +11,7 @@ from math import isfinite
 
 from django.utils import timezone
 
+from apps.core.exceptions import InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import parse_timestamp
 from apps.playbooks.definition.catalogue import get_installed_catalogue
@@ -52,6 +53,16 @@ def resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> d
     if problems:
         raise InvalidPlaybookError(problems)
     return resolved
+
+
+def validate_inputs(definition: Definition, raw_inputs: Mapping[str, object]) -> dict[str, str | list[str]]:
+    """Return the inputs with the playbook's defaults applied. Raises `InvalidInputError` naming the field."""
+    try:
+        inputs = resolve_inputs(definition, raw_inputs)  # these select the steps, which may require more inputs
+        return resolve_inputs(mark_required_inputs(definition, inputs), inputs)
+    except InvalidPlaybookError as error:
+        problem = error.problems[0]
+        raise InvalidInputError(problem.message, field=problem.path) from error
 
 
 def mark_required_inputs(definition: Definition, submitted: Mapping[str, object]) -> Definition:

@@ -14,7 +14,7 @@ from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Input
-from apps.playbooks.file_format.inputs import mark_required_inputs
+from apps.playbooks.file_format.inputs import mark_required_inputs, validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import proposals
@@ -110,7 +110,7 @@ def _get_default_inputs(definition: Definition, incident: Incident) -> Mapping[s
     samples = {spec.name: get_sample_value(spec, incident) for spec in fillable_specs if _is_required(spec)}
     # Validation fills in the defaults. Hide the omitted inputs from it, or it would report them as missing.
     fillable_definition = replace(definition, inputs=fillable_specs)
-    return proposals.validate_inputs(fillable_definition, samples)
+    return validate_inputs(fillable_definition, samples)
 
 
 def _list_provider_placeholders(definition: Definition) -> set[str]:

@@ -20,6 +20,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import proposals
@@ -178,7 +179,7 @@ def add_plan(preview: ProposalPreview) -> ProposalPreview:
     if preview.target is None:
         return preview
     try:
-        inputs = proposals.validate_inputs(preview.definition, preview.inputs)
+        inputs = validate_inputs(preview.definition, preview.inputs)
     except InvalidInputError:
         return preview  # the error is shown when the form is submitted
     preview = replace(preview, inputs=inputs)

@@ -26,8 +26,11 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     """Return the run and incident that best explain why this deployment went live or was replaced."""
     recent_runs = list(_filter_recent_runs(environment))
 
-    # First choice: a run that is switching to or from the deployment, or has only just finished doing so.
+    # First choice: the latest run that built the deployment, is switching to or from it, or has only just done so.
+    is_new = deployment.served_at is None  # anyone may have switched back to a build that was live before
     for run in recent_runs:
+        if is_new and may_have_built(run) and is_built_by(run.steps.all(), ReleaseIdentity.from_deployment(deployment)):
+            return ReleaseCause(incident=run.incident_id, builder=run, is_built=True)
         if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
             continue
         is_replaced_release = run.previous_id == deployment.pk
@@ -46,9 +49,7 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     # Next: a run that started a merge or build, which may have produced the deployment.
     for run in recent_runs:
         if may_have_built(run):
-            is_new = deployment.served_at is None  # anyone may have switched back to a build that was live before
-            is_built = is_new and is_built_by(run.steps.all(), ReleaseIdentity.from_deployment(deployment))
-            return ReleaseCause(incident=run.incident_id, builder=run, is_built=is_built)
+            return ReleaseCause(incident=run.incident_id, builder=run)
 
     # No run explains the change, so link it only to the latest open incident.
     open_incidents = Incident.objects.active().affecting(environment).order_by("-started_at")

@@ -181,9 +181,7 @@ def build_draft(
         reject_drill_playbook(definition, environment)
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
-    findings += schema_verdict.findings + list_pipeline_findings(schema_verdict.changes, steps)
-    if proposal_input.target == proposal_input.previous and _may_revert_code(definition):
-        findings += list_live_migration_findings(proposal_input.target)
+    findings += _list_schema_findings(proposal_input, outline, steps)
 
     assessments = proposal_input.list_assessments(reaches_production=changes_production)
     assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)
@@ -221,6 +219,13 @@ def build_draft(
     canonical = to_canonical_json(document)
     observations = group_observations(provider_reads)
     return PlanDraft(canonical, policy_decision, losses, confirmation_text, steps, findings, observations, effects)
+
+
+def _list_schema_findings(proposal_input: ProposalInput, outline: PlanOutline, steps: list[StepSpec]) -> list[Finding]:
+    findings = outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
+    if proposal_input.target == proposal_input.previous and _may_revert_code(outline.definition):
+        findings += list_live_migration_findings(proposal_input.target)
+    return findings
 
 
 def _evaluate_start_policy(

@@ -12,11 +12,11 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
+from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.file_format.parser import parse
 from apps.releases.identity.names import parse_name
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin
-from apps.rollbacks import proposals
 from apps.rollbacks.commits.fetching import fetch_due
 from apps.rollbacks.effects import get_effects
 from apps.rollbacks.engine.release_cause import find_release_cause
@@ -165,8 +165,8 @@ def test_stand_in_target_explains_no_change_and_passes_no_freeze(scenario: Scena
 
 def test_input_is_required_only_if_a_selected_step_needs_it() -> None:
     definition = parse(REVERT)
-    assert proposals.validate_inputs(definition, {"method": "wait"})["number"] == ""
-    assert proposals.validate_inputs(definition, {"number": "#43"})["number"] == "43"
+    assert validate_inputs(definition, {"method": "wait"})["number"] == ""
+    assert validate_inputs(definition, {"number": "#43"})["number"] == "43"
     with pytest.raises(InvalidInputError) as error:
-        proposals.validate_inputs(definition, {})
+        validate_inputs(definition, {})
     assert error.value.extra["field"] == "inputs.number"
