@@ -119,7 +119,16 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled", ("[heroku]",)),
     ExtendedGroup(
         "tests/rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",
-        ("[portal-release-rollback]", "[quick-rollback]", "[instant-rollback]", "[go-forward]"),
+        (
+            "[portal-release-rollback]",
+            "[quick-rollback]",
+            "[instant-rollback]",
+            "[go-forward]",
+            "[pulse-feature-flag]",
+            "[portal-hotfix]",
+            "[derrimut-database-restore]",
+            "[derrimut-variable-rollback]",
+        ),
     ),
     # Faults and restarts of whole instances.
     ExtendedGroup("tests/instance/test_warm_up.py::test_commands_import_nothing"),

@@ -47,6 +47,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
 from tests.playbooks.conftest import api_client_for
+from tests.rollbacks.claims import Journal, assert_claims_match_journal, read_pages_before_approval
 from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version
 from tests.rollbacks.time_travel import backdate_run
 
@@ -221,7 +222,9 @@ def test_built_in_playbook_produces_expected_state(
 ) -> None:
     environment = environment_factory(case)
     case.setup(world, environment)
+    journal = Journal(world)
     rollback = propose(case, environment)
+    pages = read_pages_before_approval(rollback)
     if self_approval.needs_no_approvers(rollback.approval_request):
         start_as_requester(rollback)
     elif rollback.state == "awaiting_approval":
@@ -232,6 +235,7 @@ def test_built_in_playbook_produces_expected_state(
     assert case.read_state(world) == case.expected
     environment = host_polling.poll_now(environment)
     assert str(environment.live) == get_live_version(world, case.project)  # the portal matches the provider
+    assert_claims_match_journal(rollback, journal, pages, get_role_holder(environment.organisation, "stakeholder"))
     assert rollback.stages.count() == len(json.loads(bytes(rollback.plan.canonical)).get("verification", []))
     assert run_follow_up_checks(rollback, world) == []
 

@@ -59,20 +59,20 @@ def get_run_page(scenario: Scenario, rollback: Any) -> str:
 
 def names_target(scenario: Scenario, rollback: Any) -> bool:
     """Return whether the run's page names a release that it switches to."""
-    return bool(sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").context["changes_release"])
+    return bool(sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").context["effects"].release)
 
 
 def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) -> None:
     rollback = scenario.propose(FLAGS_ONLY)
     worker.write_heartbeat()
     page_before = get_run_page(scenario, rollback)
-    assert "v2.31.0 stays live" in page_before
+    assert "<b>share-signing-v2</b> <span>Off</span>" in page_before
     assert not names_target(scenario, rollback)
     assert "Approve flag change" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
     finished_run = scenario.run(scenario.approve(rollback))
     page_after = get_run_page(scenario, finished_run)
-    assert "Turn off 2 flags on portal" in page_after
+    assert "Turn off new-share-links and share-signing-v2 on portal" in page_after
     assert not names_target(scenario, finished_run)
 
 
