@@ -51,9 +51,8 @@ def test_failed_run_does_not_claim_its_effect(scenario):
     assert "Turned off" not in read_text(sign_in(scenario.rae), run.get_absolute_url())
 
 
-def test_manual_playbook_has_no_target_where_the_host_reports_the_release(scenario):
+def test_manual_playbook_shows_no_target_where_the_host_reports_the_release(scenario):
     run = scenario.propose(MANUAL_ONLY)
-    assert run.target == scenario.environment.live
     assert [(effect.kind, effect.summary) for effect in get_effects(run)] == [("other", "Run the step “Open a ticket”")]
     url = reverse("rollbacks:new", query={"incident": scenario.incident.pk, "playbook": "call-the-vendor"})
-    assert "v2.30.4" not in read_text(sign_in(scenario.rae), url)
+    assert not sign_in(scenario.rae).get(url).context["shows_target"]

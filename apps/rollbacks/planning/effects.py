@@ -46,8 +46,16 @@ def switches_release(definition: Definition, environment: Environment) -> bool:
 
 
 def needs_target(definition: Definition, environment: Environment) -> bool:
-    """Return whether a proposal selects a target. Otherwise the live release stands in for one."""
-    return not definition.keeps_release and (switches_release(definition, environment) or refers_to_target(definition))
+    """Return whether a proposal has a target. Otherwise the live release stands in for one.
+
+    A playbook that only might switch the release has one if possible, so that such a switch is attributed to its run.
+    """
+    if definition.keeps_release:
+        return False
+    if switches_release(definition, environment) or refers_to_target(definition):
+        return True
+    might_switch = Operation.ROLL_BACK in predict_operations(definition, assume_switch=True)
+    return might_switch and environment.deployments.exclude(pk=environment.live_id).exists()
 
 
 def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:

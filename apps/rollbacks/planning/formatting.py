@@ -15,7 +15,7 @@ from apps.playbooks.printing.elements import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps
-from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, StepSpec
+from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
 from rollback_portal.sdk.durations import format_duration
 
 UTC_TIME_RE = re.compile(r"(\d{4}-[01]\d-[0-3]\d [0-2]\d:[0-5]\d(?::[0-5]\d)?) UTC")
@@ -29,12 +29,19 @@ class DatabaseImpact:
     label: str
 
 
+def find_schema_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
+    """Return the verdict on the target if the plan switches to it, or might and there is evidence."""
+    has_own_target = plan["previous"] is None or plan["previous"]["id"] != plan["target"]["id"]
+    is_relevant = list_switch_steps(plan) or (has_own_target and "schema" in plan)
+    return schema_compatibility.get_plan_verdict(plan) if is_relevant else None
+
+
 def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
     """Return the plan's most serious effect on the database."""
     if any(get_traits(step).overwrites_data for step in plan["steps"]):
         return DatabaseImpact("warn", "Overwritten by this plan")
 
-    verdict = schema_compatibility.get_plan_verdict(plan) if list_switch_steps(plan) else None
+    verdict = find_schema_verdict(plan)
     may_write_data = any(_can_write_data(step) for step in plan["steps"])
     if verdict:
         compatibility = verdict["fit"]  # of the target release's code with the current schema

@@ -204,6 +204,7 @@ class ProposalPage:
     ) -> dict[str, object]:
         """Return what the applicable steps do. What concerns the target is shown only if they switch to it."""
         is_switch = switches_release(applicable, self.environment)
+        might_switch = Operation.ROLL_BACK in predict_operations(applicable, assume_switch=True)
         operations = {effect.operation for effect in preview.effects} or predict_operations(applicable)
         primary = min(operations, key=list(Operation).index, default=Operation.RUN_STEPS)
         heading = HEADINGS.get(primary, "{playbook} on {environment}")
@@ -217,7 +218,8 @@ class ProposalPage:
             or (preview.target is None and needs_target(preview.definition, self.environment)),
             "effect_cards": [] if is_named_after_switch else others,
             "other_effects": others if is_named_after_switch else [],
-            "schema_verdict": schema_verdict if is_switch else None,
+            "schema_verdict": schema_verdict if might_switch else None,
+            "might_switch": might_switch,
         }
         if not is_switch:
             context |= {"also_running": [], "contrary_suggestion": None}

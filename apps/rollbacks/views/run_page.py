@@ -36,7 +36,7 @@ from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
@@ -136,7 +136,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
         "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in run.plan["steps"]],
         "plan_stages": formatting.build_stage_rows(run.plan),
-        "schema_verdict": schema_compatibility.get_plan_verdict(run.plan) if status["effects"].release else None,
+        "schema_verdict": formatting.find_schema_verdict(run.plan),
         "exit_options": formatting.list_exit_options(run.plan),
         "alternatives": alternatives,
         **_build_rto_context(rollback),
