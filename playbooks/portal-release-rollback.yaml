@@ -218,6 +218,7 @@ checklists:
         text: Freeze releases until the cause is known and a fix has passed testing.
         role: incident-commander
         due_minutes: 15
+        verified_by: Roll back to the previous version  # the rollback closes the deploy gate
       - id: incident-review
         text: Hold the incident review using template 20-01.
         role: incident-commander

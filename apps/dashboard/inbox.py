@@ -26,7 +26,7 @@ from apps.incidents.permissions import can_see_internal
 from apps.paging.models import Page
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
-from apps.rollbacks.effects import makes_target_live
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates.approval import KIND as UPDATE_REQUEST_KIND
@@ -56,17 +56,7 @@ class Task:
     approval_request: ApprovalRequest | None = None
     loss_count: int = 0
     risk_count: int = 0
-
-    def find_release_change(self) -> Rollback | None:
-        """Return the rollback to approve, if the task can show it as a change from one release to another."""
-        request = self.approval_request
-        if request is None or request.kind != "rollback.start":
-            return None
-        if request.joint_id:  # one vote approves several rollbacks, so there is no single change to show
-            return None
-        rollbacks = Rollback.objects.select_related("plan", "previous", "target")
-        rollback = rollbacks.filter(approval_request=request).first()
-        return rollback if rollback and makes_target_live(rollback) else None
+    release_change: Rollback | None = None  # the run to approve, if it is a single release switch
 
 
 @dataclass(frozen=True)
@@ -135,13 +125,18 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
         for member in ApprovalRequest.objects.filter(joint__in=joint_ids).only("joint", "losses", "risks"):
             joint_loss_counts[member.joint_id] += len(member.losses)
             joint_risk_counts[member.joint_id] += len(member.risks)
+    run_requests = [request for request in requests if request.kind == "rollback.start"]
+    runs = Rollback.objects.filter(approval_request__in=run_requests)
+    runs = runs.select_related("plan", "organisation", "previous", "target")
+    switches = {run.approval_request_id: run for run in runs if get_planned_effects(run).release}
     return [
         Task(
             state="open",
             title=request.decision_title,
             subject=f"Requested by {request.requester_label}",
             url=request.url,
-            action=_get_review_label(request),
+            action="Review rollback" if request.pk in switches else _get_review_label(request),
+            release_change=None if request.joint_id else switches.get(request.pk),
             approval_request=request,
             loss_count=joint_loss_counts[request.joint_id] if request.joint_id else len(request.losses),
             risk_count=joint_risk_counts[request.joint_id] if request.joint_id else len(request.risks),
@@ -152,7 +147,7 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
 
 def _get_review_label(request: ApprovalRequest) -> str:
     if request.kind == "rollback.start":
-        return "Review rollback"
+        return "Review plan"
     return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
 
 

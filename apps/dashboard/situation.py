@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cached_property
 
 from django.db.models import Count, Max, Q
-from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
@@ -19,7 +18,7 @@ from apps.incidents import scope
 from apps.incidents.affected import AffectedNames, get_affected_names
 from apps.incidents.environment_status import EnvironmentStatus, list_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
+from apps.incidents.recovery import Recovery, get_recovery
 from apps.incidents.states import IncidentState
 from apps.incidents.suspects import Suspect
 from apps.rollbacks import incident_progress
@@ -39,19 +38,6 @@ from apps.timeline.models import Visibility
 class EnvironmentRow:
     status: EnvironmentStatus
     health: Health
-
-
-@dataclass(frozen=True)
-class RecoveryTime:
-    """Progress against the recovery time objective (RTO). `stopped_at` is the recovery or the resolution, if any."""
-
-    objective: timedelta
-    deadline: datetime
-    stopped_at: datetime | None
-
-    @property
-    def is_exceeded(self) -> bool:
-        return (self.stopped_at or timezone.now()) > self.deadline
 
 
 @dataclass(frozen=True)
@@ -168,12 +154,8 @@ class Situation:
         return str(self.current_run.group_or_self.pk) if self.current_run else self.next.digest
 
     @cached_property
-    def recovery_time(self) -> RecoveryTime:
-        return RecoveryTime(
-            objective=timedelta(minutes=self.incident.service.rto_minutes),
-            deadline=get_recovery_deadline(self.incident),
-            stopped_at=self.incident.resolved_at or get_recovered_at(self.incident),
-        )
+    def recovery(self) -> Recovery:
+        return get_recovery(self.incident)
 
     @cached_property
     def affected(self) -> AffectedNames:

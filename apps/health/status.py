@@ -38,6 +38,10 @@ class Measurement:
     def is_within_threshold(self) -> bool:
         return self.value <= self.threshold
 
+    @property
+    def is_synthetic(self) -> bool:
+        return bool(self.summary)  # only the synthetic check sets a summary
+
 
 @dataclass(frozen=True)
 class Health:
@@ -77,8 +81,7 @@ class Health:
     def synthetic_error_percent(self) -> float | None:
         """The error rate from a recent synthetic check, or None if there is none."""
         for measurement in self.fresh:
-            is_synthetic = bool(measurement.summary)  # only the synthetic check sets a summary
-            if measurement.metric == ERROR_RATE and is_synthetic:
+            if measurement.metric == ERROR_RATE and measurement.is_synthetic:
                 return measurement.value
         return None
 

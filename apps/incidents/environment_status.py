@@ -47,17 +47,17 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     """Return the status of each affected environment, by incident ID.
 
     With one environment, it is recovering while the incident is being monitored. With several, the incident's state
-    cannot tell them apart, so each is recovering once it was rolled back successfully. That costs one query.
+    cannot tell them apart, so each is recovering once a run has succeeded in it. That costs one query.
     """
     spanning_incidents = {incident for incident in incidents if scope.spans_environments(incident)}
-    rolled_back_ids = _get_rolled_back_environment_ids(spanning_incidents)
+    mitigated_ids = _get_mitigated_environment_ids(spanning_incidents)
 
     statuses: dict[UUID, list[EnvironmentStatus]] = {}
     for incident in incidents:
         statuses[incident.pk] = []
         for affected in scope.list_affected(incident):
             if incident in spanning_incidents:
-                is_recovering = affected.environment_id in rolled_back_ids[incident.pk]
+                is_recovering = affected.environment_id in mitigated_ids[incident.pk]
             else:
                 is_recovering = incident.state == IncidentState.MONITORING
 
@@ -71,8 +71,8 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     return statuses
 
 
-def _get_rolled_back_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
-    """Return the environments with a successful rollback, by incident ID. Those of merged duplicates count too.
+def _get_mitigated_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
+    """Return the environments with a successful run, by incident ID. Those of merged duplicates count too.
 
     Incidents that are under investigation or resolved are skipped, because none of their environments is recovering.
     """
@@ -81,7 +81,7 @@ def _get_rolled_back_environment_ids(incidents: Collection[Incident]) -> default
     surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
     rollbacks = (
         Incident.objects.filter(Q(pk__in=candidate_ids) | Q(merged_into__in=candidate_ids))
-        .filter(rollbacks__kind="rollback", rollbacks__state="succeeded")
+        .filter(rollbacks__state="succeeded")
         .values_list(surviving_incident_id, "rollbacks__environment")
     )
     environment_ids: defaultdict[UUID, set[UUID]] = defaultdict(set)

@@ -28,6 +28,7 @@ from apps.incidents import (
     impact_history,
     incident_fields,
     next_step,
+    recovery,
     release_evidence,
     scope,
     terms,
@@ -98,6 +99,7 @@ def declare(
         state=IncidentState.RESOLVED if resolved_at else IncidentState.INVESTIGATING,
         started_at=started_at,
         resolved_at=resolved_at,
+        rto_minutes=service.rto_minutes if resolved_at else None,
         externally_visible=externally_visible,
         affected_users_percent=incident_fields.clean_affected_percent(affected_users_percent),
         privacy_at_risk=privacy_at_risk,
@@ -320,7 +322,7 @@ def resolve(
     Raises `ApplicationError` while a rollback is running, or while a temporary measure that it enabled is still on.
     Also raises it for a breached health threshold or a firing alert, unless `anyway` is set; that override is audited.
     """
-    incident = scope.lock(incident)
+    incident = recovery.record_health(incident)  # also locks it
     may_resolve(by, incident).raise_if_denied()
     ended_at = incident_fields.clean_resolved_at(resolved_at)
     incident_fields.validate_period(incident.started_at, ended_at)
@@ -347,7 +349,8 @@ def resolve(
     incident.resolved_at = ended_at
     incident.marked_resolved_at = database_now()
     incident.next_update_at = None
-    incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at"])
+    incident.rto_minutes = incident.service.rto_minutes
+    incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at", "rto_minutes"])
 
     note = clean_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
     if note:
@@ -378,12 +381,10 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
 
     impact_history.checkpoint(incident)  # stores the impact up to the resolution, before that time is cleared
     transition(incident, IncidentState.INVESTIGATING)
-    incident.resolved_at = incident.closed_at = None
-    incident.save(update_fields=["state", "resolved_at", "closed_at"])
+    incident.resolved_at = incident.closed_at = incident.rto_minutes = None
+    incident.save(update_fields=["state", "resolved_at", "closed_at", "rto_minutes"])
     incident.retained_assessments.in_force().update(expires_at=None)  # or resolving would have confirmed its changes
-    # An open incident needs at least one environment that has not recovered.
-    if all(affected.recovered_at for affected in scope.list_affected(incident)):
-        incident.affected_environments.update(recovered_at=None)
+    recovery.withdraw_on_reopening(incident)
     record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=reason)
     record_event(events.REOPENED, incident, by=by, incident=incident)
     return incident

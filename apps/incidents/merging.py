@@ -33,6 +33,7 @@ from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
 from apps.incidents.reassessments import retain_assessment
+from apps.incidents.recovery import merge_observations
 from apps.incidents.states import IncidentState, advance_after_merge, close_as_duplicate
 from apps.timeline.audit_log import record_event
 
@@ -409,6 +410,8 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
             survivor_row.impact = "" if impact == default_impact else impact
         survivor_row.recovered_at = recovered_at
         survivor_row.save()
+        # `preview.survivor` still has its own start time.
+        merge_observations(duplicate, preview.survivor, duplicate_row.environment_id, is_shared=is_affected_by_both)
     _merge_components_and_clients(duplicate, survivor)
 
 

@@ -1,6 +1,7 @@
 """Models for incidents, severities, affected components and clients, notes and attachments."""
 
 from collections.abc import Iterable
+from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
@@ -187,6 +188,8 @@ class Incident(OrganisationRow):
     # Read and write these two through the `impact_history` module.
     impact_history = models.JSONField(default=list, db_default=[])
     impact_changed_at = models.DateTimeField(null=True)
+    recovery_observations = models.JSONField(default=dict, db_default={})  # see the `recovery` module
+    rto_minutes = models.PositiveIntegerField(null=True)  # set on resolution, except by earlier versions
 
     objects = IncidentQuerySet.as_manager()
 
@@ -218,6 +221,11 @@ class Incident(OrganisationRow):
 
     def __str__(self) -> str:
         return self.title
+
+    @property
+    def rto(self) -> timedelta:
+        """The service's recovery time objective. Changing that does not affect resolved incidents."""
+        return timedelta(minutes=self.rto_minutes or self.service.rto_minutes)
 
     @property
     def needs_confirmation(self) -> bool:

@@ -18,7 +18,7 @@ from apps.accounts.visibility import can_see, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.incidents import events, impact_history, scope
+from apps.incidents import events, impact_history, recovery, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.local_rollbacks import link_local_rollbacks
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
@@ -89,6 +89,8 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
+    if is_affected_again:
+        recovery.withdraw(incident, environment.pk)
     has_just_recovered = recovery_changed and is_recovered
     event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
     label = ImpactLevel(row.effective_impact).label.lower()

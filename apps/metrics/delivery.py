@@ -11,24 +11,27 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from statistics import median
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When
+from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When, prefetch_related_objects
 from django.db.models.functions import Least
 from django.utils import timezone
 
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.visibility import Visibility, filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.models import Incident
+from apps.incidents.recovery import get_recovery
 from apps.incidents.release_evidence import get_causes
+from apps.incidents.scope import for_viewer
 from apps.metrics.definitions import TIME_TO_ROLLBACK
 from apps.metrics.report import to_number
 from apps.metrics.selection import Selection
 from apps.releases.tracking.live_release import MAX_CLOCK_SKEW
 from apps.releases.verdicts import filter_service_wide_rollbacks
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 
@@ -90,13 +93,6 @@ class _FirstDeployment(NamedTuple):
     deployed_at: datetime
 
 
-class _StartedRun(NamedTuple):
-    rolled_back_release_id: UUID
-    incident_id: UUID
-    state: str
-    finished_at: datetime | None
-
-
 @dataclass
 class Failure:
     """What is known about a failed release: its incidents, and when each rollback of it was complete."""
@@ -108,13 +104,13 @@ class Failure:
         """Return the time from the start of the release's failure until recovery, or None if it has not recovered."""
         first_incident_at = min((incident.started_at for incident in self.incidents), default=deployed_at)
         started_at = max(deployed_at, first_incident_at)  # a release cannot fail before it is deployed
-        resolution_times = [incident.resolved_at for incident in self.incidents if incident.resolved_at]
-        are_all_resolved = len(resolution_times) == len(self.incidents)
-        was_removed_by_rollback = bool(self.rollback_times) and not is_live
-        if was_removed_by_rollback:
+        recovery_times = [get_recovery(incident).recovered_at for incident in self.incidents]
+        # Earlier versions stored no recovery and counted the end of the rollback, so their figures stay as they were.
+        lacks_recovery = all(incident.resolved_at and not incident.rto_minutes for incident in self.incidents)
+        if lacks_recovery and self.rollback_times and not is_live:
             recovered_at = max(self.rollback_times)
-        elif self.incidents and are_all_resolved:
-            recovered_at = max(resolution_times)
+        elif recovery_times and all(recovery_times):
+            recovered_at = max(filter(None, recovery_times))
         else:
             return None
         if recovered_at < started_at:  # inconsistent times give no usable duration
@@ -145,7 +141,7 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
     first_deployments = [_FirstDeployment._make(row) for row in deployment_rows]
     release_ids = {deployment.release_id for deployment in first_deployments if deployment.release_id is not None}
     tracked_since_by_service = _get_tracking_starts(deployments)
-    failures_by_release = _collect_failures(deployments.filter(release__in=release_ids))
+    failures_by_release = _collect_failures(deployments.filter(release__in=release_ids), selection.visibility)
 
     releases_by_service: dict[UUID, list[ReleaseOutcome]] = defaultdict(list)
     for service_id, release_id, version, deployed_at in first_deployments:
@@ -223,58 +219,60 @@ def _count_tracked_days(selection: Selection, tracked_since: datetime | None) ->
     return max(0, (last_day - first_day).days + 1)
 
 
-def _collect_failures(deployments: QuerySet[Deployment]) -> Mapping[UUID, Failure]:
+def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility) -> Mapping[UUID, Failure]:
     """Map each release of these deployments that was rolled back, or caused an incident, to its failure."""
-    # A run rolls back from the deployment `previous` to `target`. It has started once it has called a provider.
-    started_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
-    runs = started_runs.exclude(target__release=F("previous__release"))  # skip runs that kept the same release
-    incident_id_after_merge = select_survivor_field("id")
-    run_values = runs.values_list("previous__release", incident_id_after_merge, "state", "finished_at")
-    run_rows = [_StartedRun._make(row) for row in run_values]
-    run_incident_ids = {run.incident_id for run in run_rows}
-
+    runs = _list_release_rollbacks(deployments)
     # The incidents that blame one of the deployments (their `suspect`) or led to one of those runs.
     # `get_causes` omits incidents that say nothing about a release, such as drills and false alarms.
     incidents = (
         get_causes()
-        .filter(Q(suspect__in=deployments) | Q(pk__in=run_incident_ids))
+        .filter(Q(suspect__in=deployments) | Q(pk__in={run.survivor_id for run in runs}))
         .annotate(suspect_release_id=F("suspect__release"))
-        .select_related("merged_into")
-        .only("started_at", "resolved_at", "merged_into__started_at", "merged_into__resolved_at")
+        .select_related("service", "merged_into__service")
+        .prefetch_related("affected_environments", "merged_into__affected_environments")
         .in_bulk()
     )
 
     failures: dict[UUID, Failure] = defaultdict(Failure)
     for incident in incidents.values():
         if incident.suspect_release_id:
-            failures[incident.suspect_release_id].incidents.append(incident.merged_into or incident)
-    for run in run_rows:
-        if run.incident_id in incidents:
-            failure = failures[run.rolled_back_release_id]
-            failure.incidents.append(incidents[run.incident_id])
+            survivor = incident.merged_into or incident
+            failures[incident.suspect_release_id].incidents.append(for_viewer(survivor, visibility))
+    for run in runs:
+        if run.survivor_id in incidents:
+            failure = failures[run.previous_release_id]
+            failure.incidents.append(for_viewer(incidents[run.survivor_id], visibility))
             if run.state == RollbackState.SUCCEEDED and run.finished_at:
                 failure.rollback_times.append(run.finished_at)
-    _add_external_rollbacks(failures, deployments)
+
+    # A release that was rolled back outside the portal failed too, even if the rollback's time is unknown.
+    external_rollbacks = _select_rolled_back(deployments).exclude(pk__in={run.previous_id for run in runs})
+    for release_id, rolled_back_at in external_rollbacks.values_list("release", "rolled_back_at"):
+        failure = failures[release_id]
+        if rolled_back_at:
+            failure.rollback_times.append(rolled_back_at)
     return dict(failures)
 
 
-def _add_external_rollbacks(failures: dict[UUID, Failure], deployments: QuerySet[Deployment]) -> None:
-    """Count each release that was rolled back outside the portal as failed, even if the rollback's time is unknown."""
-    for release_id, rolled_back_at in _select_external_rollbacks(deployments).values_list("release", "rolled_back_at"):
-        failure = failures.setdefault(release_id, Failure())
-        if rolled_back_at:
-            failure.rollback_times.append(rolled_back_at)
+def _list_release_rollbacks(deployments: QuerySet[Deployment]) -> list[Any]:
+    """Return the runs that began to switch from one of the deployments to another release."""
+    runs = (
+        Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
+        .exclude(target__release=F("previous__release"))
+        .annotate(previous_release_id=F("previous__release"), survivor_id=select_survivor_field("id"))
+        .only("organisation", "plan", "effects", "previous", "state", "finished_at")
+    )
+    prefetch_related_objects([run for run in runs if run.effects is None], "plan", "organisation")
+    return [run for run in runs if get_planned_effects(run).release]
 
 
-def _select_external_rollbacks(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
-    """Return the deployments that were live when they were rolled back outside the portal."""
+def _select_rolled_back(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
+    """Return the deployments that were live when they were rolled back."""
     # A rollback from v3 to v1 gives both v3 and v2 the same `rolled_back_by` label, but only the later one was live.
     later_in_same_rollback = Deployment.objects.filter(
         environment=OuterRef("environment"),
         rolled_back_by=OuterRef("rolled_back_by"),
         deployed_at__gt=OuterRef("deployed_at"),
     )
-    # A run's `previous` is the deployment that it rolled back. `first_call_at` is set once it calls a provider.
-    portal_runs = Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous=OuterRef("pk"))
     rolled_back = filter_service_wide_rollbacks(deployments)  # in production, any rollback to a different release
-    return rolled_back.exclude(Exists(later_in_same_rollback)).exclude(Exists(portal_runs))
+    return rolled_back.exclude(Exists(later_in_same_rollback))

@@ -10,6 +10,7 @@ from apps.accounts.time_zones import get_organisation_time_zone
 from apps.deployments.models import Deployment
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
+from apps.incidents.recovery import get_recovery
 from apps.incidents.release_evidence import get_causes
 from apps.incidents.scope import describe_environments, get_runs_with_duplicates
 from apps.incidents.suspects import describe_changes
@@ -17,6 +18,7 @@ from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metr
 from apps.postmortems import timeline_selection
 from apps.releases.gate.redeployment import list_root_causes
 from apps.rollbacks.commits.code_changes import get_code_changes
+from apps.rollbacks.effects import get_effects, prefetch_effects
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates.fact_check import list_data_losses
@@ -38,7 +40,7 @@ def build_initial_content(incident: Incident) -> dict[str, object]:
 
 
 def _draft_summary(incident: Incident) -> str:
-    """Describe when and where the incident happened, followed by a line for each rollback."""
+    """Describe when and where the incident happened, followed by a line for each run and the recovery time."""
     zone = get_organisation_time_zone(incident.organisation)
     started_at = timezone.localtime(incident.started_at, zone)
     period = f"from {started_at:%d %B %Y, %H:%M %Z}"
@@ -49,17 +51,29 @@ def _draft_summary(incident: Incident) -> str:
         period += f" to {resolved_at:{end_format}}, lasting {duration}"
     location = describe_environments(incident)
     headline = f"{incident.title} ({incident.severity}; {location}), {period}."
-    return "\n".join([headline, *_describe_rollbacks(incident, zone)])
+    return "\n".join([headline, *_describe_runs(incident, zone), *_describe_recovery(incident)])
 
 
-def _describe_rollbacks(incident: Incident, zone: tzinfo) -> list[str]:
+def _describe_recovery(incident: Incident) -> list[str]:
+    recovery = get_recovery(incident)
+    if recovery.recovered_at is None:
+        return []
+    duration = format_duration((recovery.recovered_at - incident.started_at).total_seconds())
+    verdict = "exceeding" if recovery.is_exceeded else "within"
+    return [f"Recovered after {duration}, {verdict} the RTO of {format_duration(recovery.objective.total_seconds())}."]
+
+
+def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:
     """Describe each successful standalone run, then each coordinated rollback that started and has finished."""
     lines = []
     runs = get_runs_with_duplicates(incident)
     successful_runs = runs.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False, group=None)
-    for run in successful_runs.select_related("approval_request").order_by("finished_at"):
+    successful_runs = successful_runs.select_related("environment__service").order_by("finished_at")
+    prefetch_effects(successful_runs)
+    for run in successful_runs:
         finished_at = timezone.localtime(run.finished_at, zone)
-        lines.append(f"{run.approval_request.title}: completed at {finished_at:%H:%M %Z} ({run.reference}).")
+        result = get_effects(run).result
+        lines.append(f"{run.environment}: {result}. Completed at {finished_at:%H:%M %Z} ({run.reference}).")
 
     # A group that is still at stage 0 never started.
     groups = RollbackGroup.objects.filter(build_incident_filter(incident.pk))

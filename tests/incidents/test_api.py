@@ -215,6 +215,7 @@ def test_each_audience_receives_only_its_fields(api_client_for, ian, stella, env
     assert internal.keys() - internal_summary.keys() == {
         "suspects",
         "error_percent",
+        "recovered_at",
         "merged_from",
         "merge_suggestions",
         "impact_periods",

@@ -110,11 +110,3 @@ def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, 
     update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "Links fail."}
     incident.updates.create(organisation_id=incident.organisation_id, author=ian, **update_fields)
     assert "No stakeholder update yet" not in browser_for(ian).get("/").content.decode()
-
-
-def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian: Any, environment: Any) -> None:
-    url, browser = create_recovered_incident(environment).get_absolute_url(), browser_for(ian)
-    for failures, countdown_shown in ((None, True), (0, False), (5, True)):
-        if failures is not None:
-            record_probe_round(environment, failures)
-        assert ("</count-down> left" in browser.get(url).content.decode()) is countdown_shown

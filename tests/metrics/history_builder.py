@@ -106,6 +106,7 @@ class HistoryBuilder:
         state: str = "succeeded",
         playbook: str = "back-again",
         approval_request: ApprovalRequest | None = None,
+        operation: str = "roll_back",
     ) -> Rollback:
         """Create a rollback that is approved `decided` minutes after the declaration and runs for `took` minutes."""
         approved_at = incident.declared_at + timedelta(minutes=decided)
@@ -121,6 +122,7 @@ class HistoryBuilder:
             requester=self.requester,
             plan=self.plan,
             plan_hash=HASH,
+            effects=[{"operation": operation, "value": "v1", "positions": [1], "items": [], "outcome": "done"}],
             approval_request=approval_request or self.approval_request,
             proposed_at=incident.declared_at,
             approved_at=approved_at,

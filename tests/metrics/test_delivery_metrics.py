@@ -15,6 +15,7 @@ from apps.incidents.models import Incident
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.selection import Selection
 from apps.releases.tracking.live_release import mark_rolled_back
+from apps.rollbacks.api.log import get_log_queryset, serialize_log_row
 from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
@@ -70,6 +71,31 @@ def test_release_that_is_still_live_recovers_when_its_incident_is_resolved(regio
     assert measure(regions[0]) == (0.5, 50, None)
     Incident.objects.update(state="resolved", resolved_at=incident.started_at + timedelta(minutes=30))
     assert measure(regions[0]) == (0.5, 50, 30)
+
+
+@pytest.mark.parametrize("operation", ["restore_data", "turn_off_flags", "ship_build"])
+def test_run_without_a_release_switch_is_not_a_failure(regions, history, operation):
+    run = history.rollback(history.incident(may(10, 1)), operation=operation)
+    previous, target = (regions[0].deployments.get(version=version) for version in ("v3", "v2"))
+    Rollback.objects.filter(pk=run.pk).update(previous=previous, target=target)
+    assert measure(regions[0]) == (0.5, 0, None)
+    assert serialize_log_row(get_log_queryset(Rollback.objects.all()).get()).method != "Past (succeeded)"
+
+    mark_rolled_back(previous, target, by="someone in Vercel")
+    assert measure(regions[0])[1] == 50
+
+
+def test_recovery_time_is_that_of_the_incident(regions, history):
+    incident = history.incident(may(10, 1), noticed=2, lasted=90)
+    for region in regions:
+        roll_back(history, incident, region, took=5)
+    Incident.objects.update(rto_minutes=60)
+    assert measure(regions[0]) == (0.5, 50, 90)
+    recovered_at = incident.started_at + timedelta(minutes=12)
+    incident.affected_environments.create(
+        organisation=history.organisation, environment=regions[0], recovered_at=recovered_at
+    )
+    assert measure(regions[0]) == (0.5, 50, 12)
 
 
 def test_rollback_to_another_build_of_the_commit_is_a_failure(environment, history):

@@ -79,12 +79,7 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
     with transaction.atomic():
         for kind in (runs.APPROVED, runs.RUN_STARTED):
             record_event(kind, incident, by=ian, incident=incident, title="canary-run")
-    assert [mark["label"] for mark in build_status(reload_incident(incident)).chart.marks] == [
-        "Deployed",
-        "Detected",
-        "Rollback approved",
-        "Rolling back",
-    ]
+    assert [mark["label"] for mark in build_status(reload_incident(incident)).chart.marks] == ["Deployed", "Detected"]
     lifecycle.halt_recovery(incident, reason="canary-halt")
     assert "canary" not in browser_for(stella).get("/").content.decode()
     lifecycle.resolve(incident, by=ian, note="canary-resolution")
@@ -100,7 +95,7 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
         response = browser.get(path)
         assert response.status_code == 200
         assert "canary" not in response.content.decode(), path
-        assert not path.startswith(incident.status_url) or "Rollback approved" in response.content.decode()
+        assert not path.startswith(incident.status_url) or "Detected" in response.content.decode()
     assert "This is resolved." in browser.get(incident.status_url).content.decode()
 
 

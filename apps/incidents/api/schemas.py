@@ -20,6 +20,7 @@ from apps.incidents.merging import list_merge_suggestions
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.page.situation import rank_suspects
 from apps.incidents.permissions import can_see_internal
+from apps.incidents.recovery import get_recovery
 from apps.incidents.states import IncidentState
 
 
@@ -189,6 +190,9 @@ class IncidentResponse(IncidentSummaryResponse):
     suspect: IncidentSuspect | None = Field(description="The first of `suspects`.")
     suspects: list[IncidentSuspect] = Field(description="Most likely first.")
     error_percent: float | None = Field(description="The current error rate. Null without a recent measurement.")
+    recovered_at: PreciseTimestamp | None = Field(
+        description="When the service recovered, which decides whether the RTO was met. Null for a merged duplicate."
+    )
     merged_from: list[str] = Field(description="The references of the duplicates that were merged into it.")
     merge_suggestions: list[IncidentMergeSuggestion] = Field(description="Possible duplicates, most severe first.")
     impact_periods: list[IncidentImpactPeriod] = Field(description="Oldest first. After a merge, they can overlap.")
@@ -214,6 +218,7 @@ class IncidentResponse(IncidentSummaryResponse):
             suspect=suspects[0] if suspects else None,
             suspects=suspects,
             error_percent=get_health(incident.environment).synthetic_error_percent,
+            recovered_at=None if incident.merged_into_id else get_recovery(incident).recovered_at,
             merged_from=[duplicate.reference for duplicate in duplicates],
             merge_suggestions=[IncidentMergeSuggestion.model_validate(other) for other in merge_suggestions],
             impact_periods=[IncidentImpactPeriod.model_validate(period) for period in periods],

@@ -1,35 +1,16 @@
-"""Facts that an incident's pages share: the suspect release, the rollback target and the recovery time."""
+"""Facts that an incident's pages share: the suspect release, the rollback target and the RTO deadline."""
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
-from apps.incidents import events
-from apps.incidents.environment_status import get_overall_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.states import IncidentState
 from apps.incidents.suspects import Suspect, get_go_live, list_suspects
-from apps.timeline.models import Event
 
 
 def get_recovery_deadline(incident: Incident) -> datetime:
     """Return when the service's RTO expires, counted from the start of the incident."""
-    return incident.started_at + timedelta(minutes=incident.service.rto_minutes)
-
-
-def get_recovered_at(incident: Incident) -> datetime | None:
-    """Return when the incident last entered MONITORING, if it is still in that state, healthy and fully mitigated."""
-    if incident.state != IncidentState.MONITORING:
-        return None
-    is_healthy = get_overall_health(incident).state == "in_order"
-    if not is_healthy:
-        return None
-    if not all(status.is_mitigated for status in list_statuses(incident)):
-        return None
-    monitoring_events = (
-        Event.objects.for_incident(incident.pk).filter(kind=events.MONITORING_STARTED.name).order_by("-seq")
-    )
-    return monitoring_events.values_list("occurred_at", flat=True).first()
+    return incident.started_at + incident.rto
 
 
 def rank_suspects(incident: Incident) -> list[Suspect]:

@@ -27,6 +27,8 @@ ICONS = (
     ("incident.declared", "flame"),
     ("incident.noted", "message-square"),
     ("incident.resolved", "check"),
+    ("incident.recovered", "check"),
+    ("incident.relapsed", "triangle-alert"),
     ("incident.environment_recovered", "check"),
     ("incident.environment_", "server"),
     ("incident.moved", "arrow-right"),

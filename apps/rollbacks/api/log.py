@@ -16,14 +16,15 @@ from apps.accounts.visibility import FULL_VISIBILITY, Visibility, parse_visibili
 from apps.approvals.models import Vote
 from apps.incidents.labels import get_label
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.models import Rollback, RollbackQuerySet
+from apps.rollbacks.effects import get_planned_effects
+from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
 from apps.rollbacks.planning.formatting import as_sentence
 
 LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
-    "kind", "environment__service__name",
+    "effects", "plan", "environment__service__name", "organisation__time_zone",
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
 
@@ -34,7 +35,7 @@ class RollbackLogRow(ResponseSchema):
     date: str = Field(description="When it was proposed, in RFC 3339 format.")
     environment: str
     reason: str = Field(description="The incident's title.")
-    method: str
+    method: str = Field(description="What the run was to do, and its state. Only a release switch names a target.")
     duration: str = Field(description="Seconds from approval to end, or empty.")
     data_loss: str
     deployed_by: str = Field(description="The requester's name.")
@@ -59,6 +60,8 @@ def _with_log_data(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
     rollbacks = rollbacks.only(*LOG_FIELDS).select_related(
         "service", "environment__service", "incident", "requester", "approval_request", "group__joint_approval"
     )
+    unstored_plans = Plan.objects.filter(pk__in=Rollback.objects.filter(effects__isnull=True).values("plan"))
+    rollbacks = rollbacks.select_related("organisation").prefetch_related(Prefetch("plan", unstored_plans))
     # The votes are on the pre-approval request if there is one, and otherwise on the run's own request.
     # Use Case, because with Coalesce (not leakproof) row-level security would stop Postgres from using an index.
     deciding_request = Case(
@@ -97,6 +100,12 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
     return row
 
 
+def summarise_effects(rollback: Any) -> str:
+    """Return what a run from `get_log_queryset`, or all the runs of its group, were to do."""
+    runs = rollback.group.log_members if rollback.group else [rollback]
+    return ". ".join(dict.fromkeys(get_planned_effects(run).summary for run in runs))
+
+
 def _join_losses(losses: list[str]) -> str:
     """Return a single loss as it is, and several as one sentence each."""
     return losses[0] if len(losses) == 1 else " ".join(map(as_sentence, losses))
@@ -117,11 +126,14 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
     if not data_loss:  # distinguish a predicted loss that did not happen from a plan that predicted none
         predicted_losses = rollback.approval_request.losses
         data_loss = "none" if predicted_losses else "none declared"
+    effects = get_planned_effects(rollback)
+    # A title from an earlier version may name a target that the run never made live.
+    method = rollback.approval_request.title if effects.release else effects.summary
     return RollbackLogRow(
         date=rollback.proposed_at.isoformat(),
         environment=f"{rollback.service.slug} {rollback.environment.name}",
         reason=incident_label.title,
-        method=f"{rollback.approval_request.title} ({rollback.get_state_display().lower()})",
+        method=f"{method} ({rollback.get_state_display().lower()})",
         duration=duration,
         data_loss=data_loss,
         deployed_by=rollback.requester.name,

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from operator import itemgetter
 from typing import Any
 
-from django.db.models import Case, DateTimeField, F, Func, OuterRef, Q, Subquery, TextField, UUIDField, When
-from django.db.models.functions import Cast
 from django.utils import timezone
 
-from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment
 from apps.health.readings import Point, Readings, exceeds_threshold, get_error_rate_series, get_readings
 from apps.health.source_changes import get_error_threshold_at
@@ -18,29 +16,26 @@ from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.suspects import get_go_live
+from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.rollbacks import events
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
-from apps.timeline.models import Event
+from apps.rollbacks.states import RollbackState
+from apps.timeline.event_kinds import EventKind
 
 LEAD_IN = timedelta(minutes=30)  # time shown before the incident began
 RELEASE_LEAD_IN = timedelta(minutes=10)
 MAX_RELEASE_AGE = timedelta(hours=2)  # reaching back further would compress a new incident into one point
 MAX_CHART_SPAN = timedelta(days=7)
-MAX_MARKERS = 12
-
-
-@dataclass(frozen=True)
-class MarkerStyle:
-    """How an event kind is marked in the chart.
-
-    External readers see the marker only if it has an `external_label`. For other readers, `time_query` replaces the
-    event's time, and hides the marker while it is null.
-    """
-
-    label: str
-    dotted: bool = False
-    external_label: str = ""
-    time_query: Subquery | None = None
+MAX_MARKED_RUNS = 4
+START_LABELS = {
+    EffectKind.RELEASE: "Rollback sent",
+    EffectKind.DATA: "Data change",
+    EffectKind.CONFIGURATION: "Config change",
+    EffectKind.BUILD: "Build started",
+    EffectKind.FLAGS: "Flag change",
+    EffectKind.OTHER: "Started",
+}
 
 
 @dataclass(frozen=True)
@@ -62,20 +57,6 @@ class ChartData:
     def ends_with_reading(self) -> bool:
         """True if the last point is the current reading. A resolved incident's chart ends earlier."""
         return _ends_at(self.points, self.readings.at)
-
-
-# When the run of an audit event sent its first request. A run can start and then send nothing.
-FIRST_CALL_TIME = Subquery(
-    Rollback.objects.filter(pk=Cast(OuterRef("subject_id"), UUIDField())).values("first_call_at")
-)
-MARKER_STYLES = {
-    incident_events.DECLARED.name: MarkerStyle("Declared", external_label="Detected"),
-    events.APPROVED.name: MarkerStyle("Approved", external_label="Rollback approved"),
-    events.RUN_STARTED.name: MarkerStyle(
-        "Rollback sent", dotted=True, external_label="Rolling back", time_query=FIRST_CALL_TIME
-    ),
-    events.SUCCEEDED.name: MarkerStyle("Completed", external_label="Completed"),
-}
 
 
 def build_chart(
@@ -108,10 +89,12 @@ def build_chart(
         # The series is downsampled, but its last point must show the exact latest measurement.
         points[-1] = (metrics.at, metrics.error_percent)
 
-    if has_runs:
-        markers = _build_markers(incident, external, run)
-    else:
-        markers = [_build_marker(incident_events.DECLARED.name, incident.declared_at, external)]
+    declared_label = "Detected" if external else "Declared"
+    markers = [_build_marker(incident_events.DECLARED, incident.declared_at, declared_label)]
+    runs = [run] if run else _list_marked_runs(incident) if has_runs else []
+    for marked_run in runs:
+        markers += _build_run_markers(marked_run, external=external, names_run=len(runs) > 1 and not external)
+    markers.sort(key=itemgetter("at"))
     is_release_in_range = released_at is not None and released_at >= chart_start
     if suspect and go_live and is_release_in_range:
         # "rest" is the text that follows the version in the marker's label.
@@ -135,44 +118,36 @@ def _ends_at(points: list[Point], time: datetime | None) -> bool:
     return last_time == time
 
 
-def _build_markers(incident: Incident, external: bool, run: Rollback | None) -> list[dict[str, object]]:
-    """Return chart markers for the incident's latest notable events, oldest first. `external` readers see fewer."""
-    marked_at: F | Func
-    if external:
-        styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label}
-        marked_at = F("occurred_at")
+def _list_marked_runs(incident: Incident) -> list[Rollback]:
+    """Return the latest approved runs of the incident and its duplicates in the chart's environment."""
+    runs = Rollback.objects.filter(build_incident_filter(incident.pk), environment=incident.environment_id)
+    approved = runs.filter(approved_at__isnull=False).select_related("plan", "organisation", "group")
+    return list(approved.order_by("-approved_at")[:MAX_MARKED_RUNS])
+
+
+def _build_run_markers(run: Rollback, *, external: bool, names_run: bool) -> list[dict[str, Any]]:
+    """Mark the run's approval, its first request and its success. A run can start and then send nothing."""
+    effects = get_planned_effects(run)
+    effect = effects.release or effects.primary
+    is_forward = effect is not None and effect.operation == Operation.ROLL_FORWARD
+    if not external:
+        approved, started = "Approved", START_LABELS[effect.kind if effect else EffectKind.OTHER]
+        started = "Roll-forward" if is_forward else started
+    elif effects.release and not is_forward:
+        approved, started = "Rollback approved", "Rolling back"
     else:
-        styles = MARKER_STYLES
-        marked_at = _build_marker_time()  # for some event kinds, this differs from `occurred_at`
-
-    # Omit a coordinated rollback's runs in other environments, because they cannot affect this chart.
-    other_runs = incident.rollbacks.exclude(group=None).exclude(environment=incident.environment_id)
-    other_run_ids = other_runs.values_list(Cast("pk", TextField()))
-    # From incidents that were merged into this one, mark only the events of their runs in this environment.
-    in_incident_or_duplicates = build_incident_filter(incident.pk)
-    local_runs = Rollback.objects.filter(in_incident_or_duplicates, environment=incident.environment_id)
-    is_about_local_run = Q(subject_id__in=local_runs.values_list(Cast("pk", TextField())))
-    is_marked = Q(incident=incident) | is_about_local_run
-    if run:
-        is_marked = Q(incident=incident, kind=incident_events.DECLARED.name) | Q(subject_id=str(run.pk))
-    latest_events = (
-        Event.objects.filter(in_incident_or_duplicates, is_marked, kind__in=styles)
-        .exclude(subject_id__in=other_run_ids)
-        .annotate(marked_at=marked_at)
-        .filter(marked_at__isnull=False)
-        .order_by("-marked_at")
-        .values_list("kind", "marked_at")[:MAX_MARKERS]
-    )
-    return [_build_marker(kind, at, external) for kind, at in reversed(list(latest_events))]
+        approved, started = "Fix approved", "Fix started"
+    milestones = [
+        (events.APPROVED, run.approved_at, approved),
+        (events.RUN_STARTED, run.first_call_at, started),
+        (events.SUCCEEDED, run.finished_at if run.state == RollbackState.SUCCEEDED else None, "Completed"),
+    ]
+    return [
+        _build_marker(kind, at, f"{run.group_or_self.reference} {label.lower()}" if names_run else label)
+        for kind, at, label in milestones
+        if at
+    ]
 
 
-@database_function(Event, DateTimeField())
-def _build_marker_time() -> Case:
-    """Return an event's time on the chart. "Rollback sent" uses the run's first provider call, if there was one."""
-    overrides = [When(kind=kind, then=style.time_query) for kind, style in MARKER_STYLES.items() if style.time_query]
-    return Case(*overrides, default=F("occurred_at"), output_field=DateTimeField())
-
-
-def _build_marker(kind: str, at: datetime, external: bool) -> dict[str, object]:
-    style = MARKER_STYLES[kind]
-    return {"at": at, "dotted": style.dotted, "kind": kind, "label": style.external_label if external else style.label}
+def _build_marker(kind: EventKind, at: datetime, label: str) -> dict[str, Any]:
+    return {"at": at, "dotted": kind == events.RUN_STARTED, "kind": kind.name, "label": label}

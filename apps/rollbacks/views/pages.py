@@ -15,7 +15,13 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history, record_download
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.incidents import streams
-from apps.rollbacks.api.log import build_log_csv_response, get_log_queryset, iter_log_rows, serialize_log_row
+from apps.rollbacks.api.log import (
+    build_log_csv_response,
+    get_log_queryset,
+    iter_log_rows,
+    serialize_log_row,
+    summarise_effects,
+)
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
@@ -119,5 +125,5 @@ def rollback_log(request: Request) -> HttpResponse:
         payload = json.dumps(list(iter_log_rows(runs)), ensure_ascii=False, indent=1)
         return HttpResponse(payload, content_type="application/json")
     page = paginate_history(request, runs, order="-proposed_at", default_limit=50)
-    rows = [(run, serialize_log_row(run)) for run in page]
+    rows = [(run, serialize_log_row(run), summarise_effects(run)) for run in page]
     return render(request, "rollbacks/log.html", {"rows": page.with_rows(rows)})

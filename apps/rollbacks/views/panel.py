@@ -24,8 +24,9 @@ from apps.accounts.visibility import get_visibility
 from apps.approvals.views.forms import read_submitted_vote
 from apps.deployments.live_sources import list_crashing_processes
 from apps.health.readings import Readings, get_readings
-from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
+from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
+from apps.incidents.recovery import get_recovery
 from apps.incidents.scope import focus_on
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
@@ -161,7 +162,7 @@ def _will_miss_rto(rollback: Rollback, finish_at: datetime | None) -> bool:
     if finish_at is None or incident.resolved_at:
         return False
     expires_during_run = timezone.now() < get_recovery_deadline(incident) < finish_at
-    return expires_during_run and get_recovered_at(incident) is None
+    return expires_during_run and get_recovery(incident).recovered_at is None
 
 
 def _build_success_context(rollback: Rollback, person: Person, status: dict[str, Any]) -> dict[str, object]:

@@ -20,7 +20,8 @@ from apps.deployments.models import Freeze, Pin
 from apps.deployments.windows import find_window
 from apps.health.readings import Readings, exceeds_threshold
 from apps.incidents.labels import get_label
-from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
+from apps.incidents.page.situation import get_recovery_deadline
+from apps.incidents.recovery import get_recovery
 from apps.incidents.scope import focus_on
 from apps.incidents.streams import get_audience_visibility
 from apps.playbooks.library import get_definition
@@ -295,10 +296,9 @@ FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 def _build_rto_context(rollback: Rollback) -> dict[str, object]:
     """Return the incident's progress against its recovery time objective (RTO)."""
-    return {
-        "recovered_at": get_recovered_at(rollback.incident),
-        "is_rto_exceeded": timezone.now() >= get_recovery_deadline(rollback.incident),
-    }
+    prefetch_related_objects([rollback.incident], "affected_environments")
+    recovery = get_recovery(rollback.incident)
+    return {"recovered_at": recovery.recovered_at, "is_rto_exceeded": recovery.is_exceeded}
 
 
 def is_relevant_event(event: Event, key: str) -> bool:

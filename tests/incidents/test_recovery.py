@@ -1,0 +1,146 @@
+"""Recovery is stored when it is observed, so that nothing but a relapse or a correction changes the RTO result."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.deployments.models import Service
+from apps.health.models import ProbeRound
+from apps.incidents import corrections, lifecycle, merging
+from apps.incidents.models import Incident
+from apps.incidents.recovery import get_recovery, record_recoveries
+from apps.incidents.scope_changes import ImpactChange, set_impacts
+from apps.postmortems.draft import build_initial_content
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.progress.chart import build_chart
+from tests.deployments.factories import EnvironmentFactory
+from tests.incidents.factories import IncidentFactory, record_probe_round
+from tests.metrics.history_builder import HistoryBuilder
+
+MINUTE = timedelta(minutes=1)
+
+
+@pytest.fixture
+def incident(environment):
+    return IncidentFactory(environment=environment, started_at=timezone.now() - 10 * MINUTE)
+
+
+def probe(environment, *, failed_rounds=0):
+    """Store a clean round or some failed ones, and run the periodic task."""
+    record_probe_round(environment, failures=10 if failed_rounds else 0)
+    for _ in range(failed_rounds - 1):
+        ProbeRound.objects.create(
+            organisation=environment.organisation, environment=environment, at=timezone.now(), requests=20, failures=10
+        )
+    record_recoveries()
+
+
+def reload(incident):
+    return Incident.objects.with_related().get(pk=incident.pk)
+
+
+def recovered_at(incident):
+    return get_recovery(reload(incident)).recovered_at
+
+
+def recover(incident):
+    probe(incident.environment, failed_rounds=2)
+    assert recovered_at(incident) is None
+    probe(incident.environment)
+    assert recovered_at(incident)
+    return recovered_at(incident)
+
+
+def test_later_run_single_failure_resolution_and_new_rto_change_nothing(incident, ian, api_client_for, browser_for):
+    recover(incident)
+    recovery = get_recovery(reload(incident))
+    lifecycle.start_recovery(incident)
+    probe(incident.environment, failed_rounds=1)
+    probe(incident.environment)
+    lifecycle.start_monitoring(incident)
+    lifecycle.resolve(incident, by=ian)
+    Service.objects.update(rto_minutes=1)
+
+    assert get_recovery(reload(incident)) == recovery
+    assert incident.events.filter(kind="incident.recovered").count() == 1
+    assert api_client_for(ian).get(f"/incidents/{incident.pk}").json()["recovered_at"]
+    assert "Met in" in browser_for(ian).get(incident.get_absolute_url()).text
+    assert "within the RTO" in build_initial_content(reload(incident))["summary"]
+
+
+def test_relapse_withdraws_the_recovery(incident, ian, browser_for):
+    first_recovery = recover(incident)
+    probe(incident.environment, failed_rounds=2)
+    assert "</count-down> left" in browser_for(ian).get(incident.get_absolute_url()).text
+    assert recover(incident) > first_recovery
+    assert incident.events.filter(kind="incident.relapsed").count() == 1
+
+
+def test_mark_counts_until_a_breach_contradicts_it(incident, ian):
+    set_impacts(incident, [ImpactChange(incident.environment, recovered=True)], by=ian)
+    assert recovered_at(incident)
+    probe(incident.environment, failed_rounds=2)
+    assert recovered_at(incident) is None
+
+
+def test_without_evidence_the_end_time_is_the_recovery(incident, ian):
+    probe(incident.environment)
+    assert recovered_at(incident) is None
+    ended_at = timezone.now() - 5 * MINUTE
+    lifecycle.resolve(incident, by=ian, resolved_at=ended_at)
+    assert recovered_at(incident) == ended_at
+    corrections.correct(incident, by=ian, resolved_at=ended_at + MINUTE)
+    assert recovered_at(incident) == ended_at + MINUTE
+
+
+def test_reopening_withdraws_the_recovery_although_the_probe_passes(incident, ian):
+    recover(incident)
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.reopen(incident, by=ian, reason="Uploads still fail")
+    probe(incident.environment)
+    assert recovered_at(incident) is None
+
+
+def test_incident_recovers_with_its_last_environment(incident, ian):
+    other = EnvironmentFactory(service=incident.service, name="eu")
+    first_recovery = recover(incident)
+    set_impacts(incident, [ImpactChange(other)], by=ian)
+    probe(other, failed_rounds=2)
+    assert recovered_at(incident) is None
+    probe(other)
+    assert recovered_at(incident) > first_recovery
+
+
+@pytest.mark.parametrize("recovered_is_survivor", [True, False])
+@pytest.mark.parametrize("started_later", [True, False])
+def test_merge_keeps_a_recovery_unless_the_other_incident_started_later(
+    incident, ian, recovered_is_survivor, started_later
+):
+    recovery_time = recover(incident)
+    other = IncidentFactory(environment=incident.environment, started_at=None if started_later else incident.started_at)
+    duplicate, survivor = (other, incident) if recovered_is_survivor else (incident, other)
+    merging.merge(duplicate, survivor, by=ian)
+    assert recovered_at(survivor) == (None if started_later else recovery_time)
+
+
+def test_healthy_probe_after_a_run_is_the_recovery_and_markers_name_each_run(environment):
+    history = HistoryBuilder(environment)
+    incident = history.incident(timezone.now() - 30 * MINUTE, lasted=None)
+    Incident.objects.update(state="monitoring")
+    rollback = history.rollback(incident, decided=1)
+    record_recoveries()
+    assert recovered_at(incident) is None
+    probe(environment)
+    assert recovered_at(incident) == ProbeRound.objects.get().at
+
+    hotfix = history.rollback(incident, decided=10, operation="ship_build")
+    assert {mark["label"]: mark["at"] for mark in build_chart(incident).marks if mark["dotted"]} == {
+        f"{rollback.reference} rollback sent": rollback.first_call_at,
+        f"{hotfix.reference} build started": hotfix.first_call_at,
+    }
+    Rollback.objects.filter(pk=rollback.pk).update(approved_at=None, state="cancelled", first_call_at=None)
+    external_labels = [mark["label"] for mark in build_chart(incident, external=True).marks]
+    assert external_labels == ["Detected", "Fix approved", "Fix started", "Completed"]
