@@ -81,7 +81,6 @@ def declare(
     """
     may_declare(by, environment).raise_if_denied()
     _validate_service_and_environment(organisation, service, environment)
-    require_active(environment)
     if resolved_at and not started_at:
         raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
     started_at = incident_fields.clean_started_at(started_at)
@@ -496,3 +495,4 @@ def get_next_number(organisation: Organisation) -> int:
 def _validate_service_and_environment(organisation: Organisation, service: Service, environment: Environment) -> None:
     if service.organisation_id != organisation.pk or environment.service_id != service.pk:
         raise InvalidInputError("Service or environment not found.", field="environment", code="unknown_reference")
+    require_active(environment)
