@@ -17,6 +17,7 @@ from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.demo.access import has_controls
+from apps.demo.bar import build_bar
 from rollback_portal.distribution import VERSION
 from rollback_portal.menu import build_navigation
 from rollback_portal.sidebar import build_sidebar
@@ -51,6 +52,7 @@ def page_shell(request: Request) -> dict[str, object]:
     return {
         **base_context,
         "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
+        "demo_bar": SimpleLazyObject(lambda: build_bar(request)),
         "person": person,
         "organisation": request.organisation,
         "organisations": [

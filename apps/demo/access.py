@@ -1,11 +1,14 @@
-"""Decides who may use the demo's shortcuts: one-click sign-in and the demo controls."""
+"""Decides who may use the demo's shortcuts: one-click sign-in, the demo bar and the demo controls."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from ipaddress import ip_address
 
 from django.conf import settings
+from django.contrib.auth.hashers import check_password
+from django.db.models import Exists, OuterRef
 from django.http import HttpRequest
 from django.http.request import split_domain_port
 
@@ -45,17 +48,45 @@ def has_controls(person: Person) -> bool:
     )
 
 
+def list_shared_people(team_slug: str) -> dict[str, Person]:
+    """Return the team's people that a visitor may act as, by role. Empty outside a running demo.
+
+    An account is no longer shared once it has its own password, a second factor, single sign-on or another membership.
+    """
+    if not is_running_demo():
+        return {}
+    other_memberships = Person.objects.filter(user=OuterRef("user"), active=True).exclude(pk=OuterRef("pk"))
+    candidates = people.get_original_people().filter(
+        ~Exists(other_memberships), organisation__slug=team_slug, user__authenticator=None, user__socialaccount=None
+    )
+    password = read_password()
+    with unrestricted():
+        return {
+            person.email.partition("@")[0]: person
+            for person in candidates.select_related("user", "organisation").order_by("created_at")
+            if person.user and _matches_hash(password, person.user.password)
+        }
+
+
+@lru_cache(maxsize=128)
+def _matches_hash(password: str, password_hash: str) -> bool:
+    """Cached, because hashing is slow by design. The seeded accounts share one hash."""
+    return check_password(password, password_hash)
+
+
+def read_password() -> str:
+    return (settings.DATA_DIR / PASSWORD_FILE).read_text().strip()
+
+
 def get_password_for(request: HttpRequest) -> str:
     """Return the demo password if the request comes directly from this machine, otherwise ""."""
-    if not (is_running_demo() and _is_local(request)):
-        return ""
-    return (settings.DATA_DIR / PASSWORD_FILE).read_text().strip()
+    return read_password() if is_running_demo() and _is_local(request) else ""
 
 
 def list_accounts() -> list[DemoAccount]:
     """Return the active seeded accounts, in the order of TEAMS."""
     with unrestricted():
-        active_emails = set(people.get_seeded_people().values_list("email", flat=True))
+        active_emails = set(people.get_original_people().values_list("email", flat=True))
         roles = Role.objects.filter(organisation__slug__in=[team.slug for team in TEAMS])
         role_names = {
             (team, slug): name for team, slug, name in roles.values_list("organisation__slug", "slug", "name")

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 from django.conf import settings
 
+from apps.core.exceptions import ApplicationError
 from apps.providers.simulation import Simulators
+from apps.providers.simulation.process import SimulatorProcessError
 
 PROVIDER = "vercel"
 MAX_HITS = 1_000_000  # in effect, until the fault is cleared
@@ -43,6 +46,14 @@ class ArmedFault:
 def get_simulators() -> Simulators:
     """Return a client for the simulators that run at PORTAL_SIMULATORS_URL."""
     return Simulators(urlsplit(settings.SIMULATORS_URL).port or 80)
+
+
+@contextmanager
+def translate_simulator_errors() -> Iterator[None]:
+    try:
+        yield
+    except SimulatorProcessError as error:
+        raise ApplicationError("The provider simulators are not responding. Restart the demo.") from error
 
 
 class FaultControls:

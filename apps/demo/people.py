@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from django.db import connections, transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts import grants, sessions
 from apps.accounts.events import PERSON_DEACTIVATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.demo.teams import TEAMS
+from apps.deployments.models import Service
 from apps.timeline.audit_log import SYSTEM, record_event
 
 
@@ -30,6 +31,21 @@ def get_seeded_people() -> QuerySet[Person]:
         for role, name in team.people.items():
             demo_filter |= Q(email=f"{role}@{team.slug}.example", name=name)
     return Person.objects.filter(demo_filter, active=True, user__is_active=True)
+
+
+def get_original_people() -> QuerySet[Person]:
+    """Return the seeded people that the demo itself created, without later accounts that copy a name and address.
+
+    The demo creates a team's people before its first service.
+    """
+    earlier_services = Service.objects.filter(
+        Q(created_at__lt=OuterRef("created_at")) | Q(created_at__lt=OuterRef("user__date_joined")),
+        organisation=OuterRef("organisation"),
+    )
+    team_slugs = [team.slug for team in TEAMS]
+    return get_seeded_people().filter(
+        ~Exists(earlier_services), organisation__slug__in=team_slugs, user__email=F("email")
+    )
 
 
 def is_installation(database: str = "default") -> bool:

@@ -25,7 +25,11 @@ STAGING_VERSIONS = {  # by team slug, oldest first
     "motion-mavericks": ("v2.32.0-rc.1", "v2.32.0-rc.2"),
     "pulse": ("v1.2.2", "v1.2.3"),
 }
-DEDICATED_PROVIDERS = {"hosting": "vercel", "flags": "http"}  # role → provider; drills must not touch production
+DEDICATED_ROLES = {  # by team slug; drills must not touch production's accounts
+    "motion-mavericks": ("hosting", "flags", "cache", "code", "metrics"),
+    "pulse": ("hosting", "flags"),
+}
+SHARED_ROLES = {"motion-mavericks": ("chat", "paging", "tracker"), "pulse": ("chat",)}  # these only notify
 
 
 def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, SimulatorAccount]:
@@ -33,26 +37,25 @@ def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, S
     if team.slug not in STAGING_VERSIONS:
         return {}
     params = {"organisation": f"{team.slug}{STAGING}", "versions": list(STAGING_VERSIONS[team.slug])}
-    providers = [slug for role, slug in DEDICATED_PROVIDERS.items() if team.connections.get(role) == slug]
+    providers = [team.connections[role] for role in DEDICATED_ROLES[team.slug]]
     # "join" creates an account. The "site" simulator serves the environment's public URL.
     return {slug: simulators.run_action(slug, "join", **params) for slug in (*providers, "site")}
 
 
 def create_staging(
-    organisation: Organisation,
+    team: Team,
     production: Environment,
     staging_accounts: Mapping[str, SimulatorAccount],
     simulator_info: SimulatorInfo,
 ) -> Environment:
     """Create the staging environment and its releases. It shares production's chat, so drills are announced there."""
+    organisation = production.organisation
     dedicated_connections = {
         role: _connect(organisation, slug, staging_accounts[slug], simulator_info)
-        for role, slug in DEDICATED_PROVIDERS.items()
+        for role, slug in team.connections.items()
         if slug in staging_accounts
     }
-    chat_connections = {
-        link.role: link.connection for link in production.connections.filter(role="chat").select_related("connection")
-    }
+    shared_bindings = production.connections.filter(role__in=SHARED_ROLES[team.slug]).select_related("connection")
     environment = lifecycle.create_environment(
         production.service,
         by=SYSTEM,
@@ -60,7 +63,7 @@ def create_staging(
         kind=STAGING,
         public_url=f"{simulator_info['site']['base_url']}/{organisation.slug}{STAGING}",
         serving=production.serving,
-        connections={**dedicated_connections, **chat_connections},
+        connections={**dedicated_connections, **{binding.role: binding.connection for binding in shared_bindings}},
     )
     for release in staging_accounts["vercel"]["objects"]["deployments"]:
         deployment = register_deployment(

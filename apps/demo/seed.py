@@ -24,7 +24,7 @@ from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
 from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
-from apps.demo import connections, practice_environment, team_profiles
+from apps.demo import connections, practice_environment, scenarios, team_profiles
 from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
 from apps.demo.faults import get_simulators
 from apps.demo.history import verification
@@ -82,13 +82,17 @@ def seed() -> None:
     password = get_or_create_password(settings.DATA_DIR)
     password_hash = make_password(password)  # hashing is slow by design, so do it once for all users
     for team in TEAMS:
+        has_moved = False
         if organisation := Organisation.objects.filter(slug=team.slug).first():
+            hosting_url = simulator_info["vercel"]["base_url"]
+            has_moved = not Connection.objects.filter(organisation=organisation, base_url=hosting_url).exists()
             _update_team(team, organisation, simulator_info)
         else:
             staging_accounts = practice_environment.create_simulator_accounts(simulators, team)
             _seed_team(team, simulator_info, password_hash, staging_accounts)
         if team is MAIN_TEAM:
             _seed_history_and_incident(simulators)
+            scenarios.renew_opening(is_outdated=has_moved)
         connections.check_new_connections(team)
         backfill_schema_baselines(team)
     _write_sign_ins(settings.DATA_DIR, password)
@@ -122,7 +126,7 @@ def _seed_team(
         changes.set_substitutes(people[role].roles.get(), [people[substitute]], by=SYSTEM)
     environment = _create_production(team, organisation, simulator_info)
     if staging_accounts:
-        practice_environment.create_staging(organisation, environment, staging_accounts, simulator_info)
+        practice_environment.create_staging(team, environment, staging_accounts, simulator_info)
     team_profiles.apply_profile(organisation, environment, people)
     publish_applicable(organisation)
     _create_approval_rules(organisation)

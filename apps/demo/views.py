@@ -1,20 +1,31 @@
-"""One-click sign-in and the demo controls. Both respond with 404 outside a demo."""
+"""One-click sign-in, the demo bar and the demo controls. All respond with 404 outside a demo."""
 
 from __future__ import annotations
 
-from django import forms
-from django.contrib.auth.decorators import login_not_required
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBase
-from django.shortcuts import redirect, render
-from django.views.decorators.http import require_http_methods
+from uuid import UUID
 
+from allauth.account.signals import user_logged_in
+from django import forms
+from django.contrib import messages
+from django.contrib.auth.decorators import login_not_required
+from django.db import transaction
+from django.dispatch import receiver
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBase
+from django.shortcuts import get_object_or_404, redirect, render
+from django.urls import reverse
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
+
+from apps.accounts.models import Person, User
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.sign_in.views import SignInView
-from apps.core.exceptions import ApplicationError
-from apps.demo import access
-from apps.demo.faults import FAULT_OPTIONS, FaultControls
+from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.sign_in.views import SignInView, sign_in_with_password
+from apps.demo import access, bar, events, scenarios
+from apps.demo.faults import FAULT_OPTIONS, FaultControls, translate_simulator_errors
 from apps.demo.teams import TEAMS
-from apps.providers.simulation.process import SimulatorProcessError
+from apps.timeline.audit_log import record_event
+from apps.timeline.isolation.row_security import unrestricted
 
 
 class FaultForm(forms.Form):
@@ -63,13 +74,76 @@ class DemoSignInView(SignInView):
 sign_in = login_not_required(DemoSignInView.as_view())
 
 
+@receiver(user_logged_in)
+def renew_opening_rollback(user: User, **kwargs: object) -> None:
+    """Give a commander who arrives long after the demo started a rollback that can still be approved."""
+    if user.email == scenarios.COMMANDER_EMAIL:
+        with unrestricted():
+            scenarios.renew_opening()
+
+
+@require_POST
+def switch_account(request: Request) -> HttpResponse:
+    """Sign in as another shared account of the same team. Stay on the page if both accounts can see internal pages."""
+    team = _get_team_or_404(request)
+    form = AccountForm(request.POST)
+    person = team.get(form.cleaned_data["account"]) if form.is_valid() else None
+    if person is None:
+        raise Http404
+    stays_on_page = may(request.person, SEE_INTERNAL) and may(person, SEE_INTERNAL)
+    return _switch_to(request, person, get_next_url(request) if stays_on_page else reverse("incidents:home"))
+
+
+@require_POST
+def start_scenario(request: Request, kind: str) -> HttpResponse:
+    """Start a scenario and open its proposal as the main team's commander."""
+    _get_team_or_404(request)
+    if kind not in scenarios.SCENARIOS:
+        raise Http404
+    with unrestricted():  # the visitor may be in another demo team
+        run = scenarios.start(kind)
+        commander = access.list_shared_people(scenarios.TEAM.slug)[scenarios.COMMANDER]
+    return _switch_to(request, commander, run.get_absolute_url())
+
+
+@require_GET
+def page_actions(request: Request) -> HttpResponse:
+    """Render the bar's actions again, because a run can reach a step that needs someone while its page is open."""
+    context = {"actions": bar.build_actions(request.person, _get_team_or_404(request), request.GET.get("page", ""))}
+    return render(request, "demo/_actions.html", context)
+
+
+@require_POST
+def push_commit(request: Request, rollback_id: UUID) -> HttpResponse:
+    """Push a fix to the branch that a run created in the simulated repository."""
+    _get_team_or_404(request)
+    run = get_object_or_404(bar.get_runs_awaiting_commit(request.person), pk=rollback_id)
+    messages.success(request, f"Pushed commit {scenarios.push_fix(run)[:7]}. Now complete the manual step.")
+    return redirect(run)
+
+
+def _get_team_or_404(request: Request) -> dict[str, Person]:
+    team = bar.list_teammates(request.person)
+    if not team:
+        raise Http404
+    return team
+
+
+def _switch_to(request: Request, person: Person, next_url: str) -> HttpResponse:
+    """End the session, and sign in through the login form so that its checks and audit events apply."""
+    with transaction.atomic():
+        record_event(events.ACCOUNT_SWITCHED, request.person, by=request.person, name=person.name)
+    with unrestricted():
+        return sign_in_with_password(request, person.email, access.read_password(), next_url)
+
+
 @require_http_methods(["GET", "POST"])
 def controls(request: Request) -> HttpResponse:
     """Show, set or clear the failure that the demo's provider simulators are set to produce (the armed fault)."""
     if not access.has_controls(request.person):
         raise Http404
     form = FaultForm(request.POST if request.method == "POST" else None)
-    try:
+    with translate_simulator_errors():
         fault_controls = FaultControls(request.organisation.slug)
         if ClearFaultForm(request.POST).is_valid():
             fault_controls.clear()
@@ -78,8 +152,6 @@ def controls(request: Request) -> HttpResponse:
             fault_controls.arm(form.cleaned_data["fault"])
             return redirect("demo:controls")
         armed = fault_controls.get_armed()
-    except SimulatorProcessError as error:
-        raise ApplicationError("The provider simulators are not responding. Restart the demo.") from error
     default_fault = next(iter(FAULT_OPTIONS))
     form.initial["fault"] = armed.key if armed else default_fault
     team = next(team for team in TEAMS if team.slug == request.organisation.slug)

@@ -112,11 +112,18 @@ def test_non_admin_can_read_but_not_change_rules(team: Any, ada: Any, priya: Any
     assert stakeholder_browser.get("/eligible-approvers/").status_code == 403
 
 
-def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:
+def test_only_equally_strict_rules_conflict(team: Any, ada: Any, priya: Any) -> None:
+    browser = sign_in(priya)
+    for name, roles, has_conflicts in [("A", ["cto"], False), ("B", [], False), ("C", ["admin"], True)]:
+        create_rule(team, by=SYSTEM, rule_input={"name": name, "severities": ["P1"], "all_of": roles})
+        assert browser.get("/rules/").context["has_conflicts"] is has_conflicts
+
+
+def test_overlapping_rules_are_listed(team: Any, ada: Any, priya: Any) -> None:
     create_rule(team, by=SYSTEM, rule_input=RESTORES)
     create_rule(team, by=SYSTEM, rule_input={"name": "P0 starts at once", "severities": ["P0"]})
     page = sign_in(priya).get("/rules/").content.decode()
-    assert "Conflicting rules" in page
+    assert "Overlapping rules" in page
     assert "“Restores” takes precedence." in page
     # "disagrees_with" lists a rule's conflicts, and "decides" names the rule that takes precedence in each.
     conflicts = {

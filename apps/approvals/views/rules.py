@@ -45,11 +45,12 @@ def list_rules(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     rules = list(filter_visible_to(ACTIVE_RULES, request.person))
     role_labels = get_role_names(request.organisation.pk)
-    conflicts = find_overlaps(rules)
-    conflicting_ids = {rule.pk for overlap in conflicts for rule in (overlap.rule_a, overlap.rule_b)}
+    overlaps = find_overlaps(rules)
+    conflicting_ids = {rule.pk for overlap in overlaps if overlap.is_tie for rule in (overlap.rule_a, overlap.rule_b)}
     context = {
         "rules": [_build_rule_row(rule, role_labels, rule.pk in conflicting_ids) for rule in rules],
-        "overlaps": conflicts,
+        "overlaps": overlaps,
+        "has_conflicts": bool(conflicting_ids),
         "retired_rules": filter_visible_to(Rule.objects.filter(active=False), request.person),
         "may_administer": may(request.person, ADMINISTER),
         "cooldown_notice": explain_self_approval_cooldown(request.organisation.pk),

@@ -77,6 +77,8 @@ SERVICES = (
     ServiceSpec("uploads", "Uploads API", "Editors who upload footage and exports", 120, ("/",)),
 )
 
+SCENARIO_SERVICE = ServiceSpec("callsheets", "Call sheets", "Crews on a shoot", 60, ("/api/health",))
+
 REGIONS = (
     Region("uploads", "eu", 41),
     Region("uploads", "us", 41),

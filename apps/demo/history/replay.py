@@ -19,7 +19,7 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
-from apps.demo.history.rollbacks import replay_group, replay_rollback
+from apps.demo.history.rollbacks import PLAYBOOK, replay_group, replay_rollback
 from apps.demo.history.verification import Outage, verify_release
 from apps.deployments.models import Environment
 from apps.deployments.verification import VerificationState
@@ -28,6 +28,7 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.states import IncidentState
+from apps.playbooks import upkeep
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.providers.models import Connection
@@ -217,6 +218,10 @@ class HistoryReplay:
                 postmortems.review(postmortem, by=self.people["technical-lead"], number=revision.number)
                 postmortems.publish(postmortem, by=self.commander, number=revision.number)
         with backdated(timestamp + 90 * MINUTE):
+            if past.rollback:  # using a playbook makes its review due
+                upkeep.confirm(
+                    Playbook.objects.get(organisation=self.organisation, slug=PLAYBOOK), by=self.people[data.PARTNER]
+                )
             incidents.close(incident, by=self.commander)
 
     def _hold_drill(self, past: data.PastDrill, timestamp: datetime) -> None:

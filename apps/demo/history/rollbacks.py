@@ -21,8 +21,9 @@ from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
-from apps.rollbacks import causes, commands, events, proposals, recovery
+from apps.rollbacks import causes, checklists, commands, events, proposals, recovery
 from apps.rollbacks.changes import describe_failure, get_changes
+from apps.rollbacks.effects import store_effects
 from apps.rollbacks.engine import attempts, served_release
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import proposals as group_proposals
@@ -257,6 +258,8 @@ def _finish(run: Rollback, *, succeeded: bool) -> None:
         transition_run(run, RollbackState.FAILED, reason=reason)
         _record(events.FAILED, run, title=title, reason=reason)
         recovery.end_after_run(run, reason=reason)
+    store_effects(run)
+    checklists.record_playbook_use(run)
     Rollback.objects.filter(pk=run.pk).update(wake_at=None)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from apps.accounts.models import Organisation
-from apps.demo.history.data import REGIONS, SERVICES
+from apps.demo.history.data import REGIONS, SCENARIO_SERVICE, SERVICES
 from apps.demo.teams import ServiceSpec
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Service
@@ -79,7 +79,7 @@ def create_production(
 
 def update_public_urls(organisation: Organisation, site_base_url: str) -> None:
     """Point the services at the site simulator's current URL."""
-    main_regions = [(spec.slug, MAIN_REGION) for spec in SERVICES]
+    main_regions = [(spec.slug, MAIN_REGION) for spec in (*SERVICES, SCENARIO_SERVICE)]
     extra_regions = [(region.service, region.name) for region in REGIONS]
     for slug, region in main_regions + extra_regions:
         environments = Environment.objects.filter(organisation=organisation, service__slug=slug, name=region)

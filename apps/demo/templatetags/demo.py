@@ -8,7 +8,7 @@ from apps.demo import access
 from apps.demo.teams import TEAMS
 
 FEATURED_ROLES = {
-    "incident-commander": "Leads the open incident and proposes the rollback.",
+    "incident-commander": "Start here. A rollback is waiting for your approval.",
     "stakeholder": "Follows the incident without technical detail.",
     "reliability-partner": "Maintains playbooks and drills, and reviews the metrics.",
 }

@@ -26,6 +26,7 @@ class Release:
     state: str = "PROMOTED"  # or STAGED, ERROR, PREVIEW
     migration: str = ""  # the migration that it ran
     branch_commits: tuple[tuple[str, str], ...] = ()  # (author, message) in its pull request, oldest first
+    variables: dict[str, str] = field(default_factory=dict, hash=False)  # where its build differs from the project
 
 
 @dataclass(frozen=True)
@@ -181,6 +182,13 @@ def get_organisation(slug: str) -> Organisation:
         if candidate.slug == slug:
             return candidate
     raise LookupError(f"Demo organisation {slug!r} not found.")
+
+
+def find_organisation(site_state: Mapping[str, Any], slug: str) -> Organisation | None:
+    """Return the demo organisation with this slug, or one that joined the site simulator."""
+    if join_params := site_state.get("joined", {}).get(slug):
+        return organisation_from_params(join_params)
+    return next((organisation for organisation in ORGANISATIONS if organisation.slug == slug), None)
 
 
 def organisation_from_params(params: Mapping[str, Any]) -> Organisation:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import traffic
-from .organisations import ORGANISATIONS, Organisation
+from .organisations import Organisation, find_organisation, get_organisation
 from .timestamps import format_iso_seconds
 from .vercel_records import Alias
 from .world import State, World
@@ -78,7 +78,7 @@ def compute_minute(world: World, slug: str, start: int, elapsed_fraction: float 
     They lie between the healthy and the broken values, by the share of domains that serve a broken release. A spike
     that was forced through the control API overrides them.
     """
-    broken_fraction = get_broken_fraction(world, _get_organisation(slug), start)
+    broken_fraction = get_broken_fraction(world, get_site_owner(world, slug), start)
     forced_spike = _find_active_override(world, "rises", slug, start)
     error_percent = HEALTHY_ERROR_PERCENT + (BROKEN_ERROR_PERCENT - HEALTHY_ERROR_PERCENT) * broken_fraction
     p95 = HEALTHY_P95_MS + (BROKEN_P95_MS - HEALTHY_P95_MS) * broken_fraction
@@ -112,7 +112,7 @@ def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
         ended_at = failing_minutes[-1] + MINUTE
         firing = ended_at >= current_minute  # the last complete minute was failing
 
-    labels = {"alertname": "HighErrorRate", "service": _get_organisation(slug).project_name, "severity": "critical"}
+    labels = {"alertname": "HighErrorRate", "service": get_site_owner(world, slug).project_name, "severity": "critical"}
     slug_hash = zlib.crc32(slug.encode())
     service_hash = zlib.crc32(labels["service"].encode())
     return {
@@ -164,8 +164,9 @@ def _serves_broken_release(state: State, alias: Alias, at_ms: float) -> bool:
     return at_ms >= promoted_ms
 
 
-def _get_organisation(slug: str) -> Organisation:
-    return next(organisation for organisation in ORGANISATIONS if organisation.slug == slug)
+def get_site_owner(world: World, slug: str) -> Organisation:
+    """Return the organisation that a site belongs to. Raises LookupError."""
+    return find_organisation(world.state("site"), slug) or get_organisation(slug)
 
 
 def _find_active_override(world: World, kind: str, slug: str, timestamp: float) -> dict[str, Any] | None:
@@ -188,7 +189,7 @@ def start_override(world: World, kind: str, params: dict[str, Any], **fields: ob
 
     `kind` is "rises" for a forced error spike, or "silences" for missing data. `fields` are stored with the override.
     """
-    slug = _get_organisation(str(params["organisation"])).slug
+    slug = get_site_owner(world, str(params["organisation"])).slug
     since = world.now() - MINUTE * float(params.get("since_minutes", 0))
     minute_start = since - since % MINUTE
     override = {"from": minute_start, "until": None, **fields}

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..simulation import traffic
-from ..simulation.organisations import ORGANISATIONS, Organisation, organisation_from_params
+from ..simulation.organisations import Organisation, find_organisation
 from ..simulation.world import World
 
 FAILING_PERCENT_FLAGS_ON = 34  # of share links, while the broken release is live
@@ -28,7 +28,7 @@ class Visit:
 
 def resolve_visit(world: World, slug: str, alias_index: int) -> Visit | None:
     """Return the state of the simulated site at the organisation's domain number `alias_index`, or None if unknown."""
-    organisation = _find_organisation(world, slug)
+    organisation = find_organisation(world.state("site"), slug)
     if organisation is None:
         return None
     deployment = traffic.get_served_deployment(world, organisation.project, alias_index)
@@ -41,13 +41,6 @@ def resolve_visit(world: World, slug: str, alias_index: int) -> Visit | None:
         bool(deployment["broken"]),
         bool(project["paused"]),
     )
-
-
-def _find_organisation(world: World, slug: str) -> Organisation | None:
-    added_organisations = world.state("site").get("joined", {})
-    if slug in added_organisations:
-        return organisation_from_params(added_organisations[slug])
-    return next((organisation for organisation in ORGANISATIONS if organisation.slug == slug), None)
 
 
 def can_open_link(world: World, current_visit: Visit, link: str) -> bool:

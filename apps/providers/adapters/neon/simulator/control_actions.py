@@ -3,13 +3,13 @@
 from typing import Any
 
 from apps.providers.simulation.organisations import get_organisation
-from apps.providers.simulation.world import ControlAction, World
+from apps.providers.simulation.world import ControlAction, World, build_join_action
 
 from .account import Project
 from .branches import fork_branch
 from .operations import get_operation_status
 from .restore import apply_restore
-from .seed import get_main_branch_id, get_project_id
+from .seed import add_organisation, get_main_branch_id, get_project_id
 from .snapshots import create_branch_from_snapshot, take_snapshot
 from .timing import format_timestamp
 
@@ -63,5 +63,6 @@ CONTROL_ACTIONS: dict[str, ControlAction] = {
     "branch": create_branch,
     "restored": restore_main_branch,
     "snapshot": create_snapshot,
+    "join": build_join_action("neon", add_organisation),
     "look": inspect_project,
 }

@@ -11,7 +11,7 @@ INITIAL_SCHEMA_SQL = "CREATE TABLE public.projects (\n    id bigint NOT NULL,\n 
 
 def build_initial_state(epoch: float) -> State:
     """Seed one project per organisation, with a main branch and a staging child."""
-    return {
+    state: State = {
         "simulation": default_settings(
             operation_seconds=2,
             operations_end=True,  # False makes operations run forever
@@ -26,11 +26,17 @@ def build_initial_state(epoch: float) -> State:
             restricted="",  # a reason to prohibit restores
             page=100,  # maximum page size
         ),
-        "tokens": {get_api_key(organisation): organisation.slug for organisation in ORGANISATIONS},
-        "projects": {
-            get_project_id(organisation): _build_project(organisation, epoch) for organisation in ORGANISATIONS
-        },
+        "tokens": {},
+        "projects": {},
     }
+    for organisation in ORGANISATIONS:
+        add_organisation(state, organisation, epoch)
+    return state
+
+
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    state["tokens"][get_api_key(organisation)] = organisation.slug
+    state["projects"][get_project_id(organisation)] = _build_project(organisation, epoch)
 
 
 def get_api_key(organisation: Organisation) -> str:

@@ -10,7 +10,15 @@ Metrics come from the shared traffic model: the release that hosting serves, and
 
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
+from apps.providers.simulation.world import (
+    ConnectionDetails,
+    ErrorDetails,
+    Simulator,
+    State,
+    World,
+    build_join_action,
+    default_settings,
+)
 
 from .metadata_routes import ROUTES
 
@@ -26,6 +34,10 @@ def build_initial_state(epoch: float) -> State:
         "simulation": default_settings(warnings=[], status_label="code", scrape_seconds=15, restarted_at=0),
         "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
     }
+
+
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    state["tokens"][get_token(organisation)] = organisation.slug
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:
@@ -55,5 +67,6 @@ SIMULATOR = Simulator(
     build_initial_state=build_initial_state,
     describe_connection=describe_connection,
     error_response=error_response,
+    control_actions={"join": build_join_action("prometheus", add_organisation)},
     authorize=authorize_request,
 )

@@ -6,8 +6,14 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
-from apps.providers.simulation.organisations import get_organisation
-from apps.providers.simulation.site_metrics import HOUR, MINUTE, MinuteStats, compute_minute, is_silenced
+from apps.providers.simulation.site_metrics import (
+    HOUR,
+    MINUTE,
+    MinuteStats,
+    compute_minute,
+    get_site_owner,
+    is_silenced,
+)
 from apps.providers.simulation.world import World
 
 COUNTER_VALUE_AT_ORIGIN = 10_000_000
@@ -78,7 +84,7 @@ def iter_series(context: QueryContext) -> Iterator[Series]:
 
     A counter is defined by a function that returns its increment for one minute of simulated traffic.
     """
-    service = get_organisation(context.slug).project_name
+    service = get_site_owner(context.world, context.slug).project_name
     common_labels = {"job": service, "service": service, "instance": f"{service}:8080"}
     yield Series({"__name__": "up", **common_labels})
 

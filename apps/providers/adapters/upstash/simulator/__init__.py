@@ -21,11 +21,11 @@ from typing import Any
 
 from apps.providers.simulation.messages import Response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import ErrorDetails, Simulator, World
+from apps.providers.simulation.world import ErrorDetails, Simulator, World, build_join_action
 
 from . import management
 from .rest import ROUTES, check_request, is_write_request
-from .seed import build_initial_state, describe_connection
+from .seed import add_organisation, build_initial_state, describe_connection
 
 
 def error_response(error: ErrorDetails) -> Response:
@@ -47,7 +47,7 @@ SIMULATOR = Simulator(
     build_initial_state=build_initial_state,
     describe_connection=describe_connection,
     error_response=error_response,
-    control_actions={"fill": fill_cache},
+    control_actions={"fill": fill_cache, "join": build_join_action("upstash", add_organisation)},
     authorize=check_request,
     mutates=is_write_request,
 )

@@ -19,8 +19,7 @@ def get_management_credentials(organisation: Organisation) -> str:
 
 def build_initial_state(epoch: float) -> State:
     """Create a database with sample keys for each organisation."""
-    databases = {organisation.slug: _build_keys(organisation) for organisation in ORGANISATIONS}
-    return {
+    state: State = {
         "simulation": default_settings(
             batch=500,  # the maximum size of a SCAN batch
             empty_every=3,  # every third SCAN batch is empty
@@ -30,14 +29,19 @@ def build_initial_state(epoch: float) -> State:
             backup_seconds=20,
             maintenance=False,
         ),
-        "tokens": {get_rest_token(organisation): organisation.slug for organisation in ORGANISATIONS},
-        "read_only_tokens": {
-            f"{get_rest_token(organisation)}-read-only": organisation.slug for organisation in ORGANISATIONS
-        },
-        "databases": databases,
-        "accounts": {get_management_credentials(organisation): organisation.slug for organisation in ORGANISATIONS},
-        "backups": {organisation.slug: [] for organisation in ORGANISATIONS},
+        **{name: {} for name in ("tokens", "read_only_tokens", "databases", "accounts", "backups")},
     }
+    for organisation in ORGANISATIONS:
+        add_organisation(state, organisation, epoch)
+    return state
+
+
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    state["tokens"][get_rest_token(organisation)] = organisation.slug
+    state["read_only_tokens"][f"{get_rest_token(organisation)}-read-only"] = organisation.slug
+    state["databases"][organisation.slug] = _build_keys(organisation)
+    state["accounts"][get_management_credentials(organisation)] = organisation.slug
+    state["backups"][organisation.slug] = []
 
 
 def describe_connection(state: State, organisation: Organisation) -> ConnectionDetails:

@@ -41,4 +41,4 @@ def build_deployment_variables(project: Project, release: Release) -> dict[str, 
     predates_rotation = project["id"] == MOTION_MAVERICKS.project and release.deployment != KEY_ROTATION_DEPLOYMENT
     if predates_rotation and target == "production":
         env["SHARE_SIGNING_KEY_ID"] = "1"
-    return env
+    return {**env, **release.variables}

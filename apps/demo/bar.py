@@ -1,0 +1,87 @@
+"""What the demo bar offers on a page: other accounts, missing approvers and the scenarios."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db.models import QuerySet
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.accounts.requests import Request
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.states import ApprovalState
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.demo import access
+from apps.demo.scenarios import SCENARIOS
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import ACTIVE_STATES, StepState
+
+ROLE_LABELS = {
+    "incident-commander": "Commander",
+    "stakeholder": "Stakeholder",
+    "reliability-partner": "Reliability partner",
+}
+
+
+@dataclass(frozen=True)
+class PageActions:
+    """What a page waits for. `approver_role` is the key of `approver` in the team."""
+
+    path: str
+    approver_role: str = ""
+    approver: Person | None = None
+    run_awaiting_commit: Rollback | None = None
+
+
+def list_teammates(person: Person) -> dict[str, Person]:
+    """Return the shared accounts of the person's team by role, or nothing unless the person's own is one of them."""
+    team = access.list_shared_people(person.organisation.slug)
+    return team if person in team.values() else {}
+
+
+def build_bar(request: Request) -> dict[str, object]:
+    """Return the bar's template context, which is empty for anyone who may not use it."""
+    team = list_teammates(request.person)
+    if not team:
+        return {}
+    own_role = request.person.email.partition("@")[0]
+    return {
+        "current": ROLE_LABELS.get(own_role, request.person.name),
+        "roles": {role: label for role, label in ROLE_LABELS.items() if role in team},
+        "scenarios": SCENARIOS,
+        "actions": build_actions(request.person, team, request.path if request.method == "GET" else ""),
+    }
+
+
+def build_actions(person: Person, team: dict[str, Person], path: str) -> PageActions:
+    """Find a missing approver other than `person` on the page at `path`, and a hotfix that needs a commit."""
+    if not may(person, SEE_INTERNAL):
+        return PageActions(path)
+    run = next((run for run in get_runs_awaiting_commit(person) if run.get_absolute_url() == path), None)
+    open_requests = ApprovalRequest.objects.filter(organisation=person.organisation, state=ApprovalState.OPEN)
+    for approval_request in open_requests.select_related("incident"):
+        incident = approval_request.incident
+        if path not in (approval_request.url, incident.get_absolute_url() if incident else None):
+            continue
+        approver_ids = _list_missing_approver_ids(approval_request)
+        roles = [role for role, teammate in team.items() if teammate.pk in approver_ids]
+        if roles and person.pk not in approver_ids:
+            return PageActions(path, roles[0], team[roles[0]], run)
+    return PageActions(path, run_awaiting_commit=run)
+
+
+def _list_missing_approver_ids(approval_request: ApprovalRequest) -> set[UUID]:
+    holdings = (get_eligible_holdings(approval_request, slot.roles) for slot in list_open_slots(approval_request))
+    eligible_ids = {assignment.person_id for assignments in holdings for assignment in assignments}
+    return eligible_ids - {vote.person_id for vote in approval_request.votes.all()}
+
+
+def get_runs_awaiting_commit(person: Person) -> QuerySet[Rollback]:
+    """Return the runs that have created a branch and now wait at a manual step, if the person can see them."""
+    runs = Rollback.objects.filter(organisation=person.organisation, state__in=ACTIVE_STATES)
+    with_branch = runs.filter(steps__action="create_branch", steps__state=StepState.SUCCEEDED)
+    waiting = with_branch.filter(steps__kind="human", steps__state=StepState.RUNNING).distinct()
+    return waiting if may(person, SEE_INTERNAL) else waiting.none()

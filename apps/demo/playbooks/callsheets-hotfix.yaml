@@ -1,0 +1,28 @@
+version: 1
+slug: callsheets-hotfix
+name: Call sheets hotfix
+summary: Branches from production, tests and builds a fix, and promotes it after two approvals.
+owner: Reliability Partner
+keeps_release: true
+applies_to: {services: [callsheets]}
+kind: forward
+approvals: {all_of: [incident-commander], due_minutes: 15}
+steps:
+  - name: Branch from the production tag
+    use: code.create_branch
+    with: {branch: "hotfix/inc-{incident.number}", source: "{previous.version}"}
+  - name: Commit the fix
+    manual: Commit the fix to branch hotfix/inc-{incident.number}. In the demo, select Push a fix at the top of the page.
+  - name: Run the tests
+    use: code.dispatch_workflow
+    with: {workflow: hotfix.yml, ref: "hotfix/inc-{incident.number}", inputs: {stage: checks}}
+  - name: Build the hotfix
+    use: hosting.build
+    with: {branch: "hotfix/inc-{incident.number}"}
+    timeout_seconds: 900
+  - name: Approve the hotfix
+    approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 15}
+  - name: Promote the hotfix
+    use: hosting.promote_build
+  - name: Check the health endpoint
+    check: {path: /api/health, status: 200, within_seconds: 60}

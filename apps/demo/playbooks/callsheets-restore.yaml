@@ -1,0 +1,17 @@
+version: 1
+slug: callsheets-restore
+name: Call sheets database restore
+summary: Restores the database to a point in time, and keeps the previous state.
+owner: Reliability Partner
+keeps_release: true
+applies_to: {services: [callsheets]}
+recovery: {scope: data, data_loss: always}
+approvals: {all_of: [incident-commander, founder], due_minutes: 15}
+inputs:
+  moment: {title: Restore time, kind: time, required: true}
+steps:
+  - name: Restore the database
+    use: database.restore
+    with: {time: "{inputs.moment}"}
+  - name: Check the health endpoint
+    check: {path: /api/health, status: 200, within_seconds: 60}
