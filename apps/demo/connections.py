@@ -5,7 +5,8 @@ from __future__ import annotations
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation
 from apps.demo import practice_environment
-from apps.demo.simulator_info import SimulatorInfo
+from apps.demo.history.data import SCENARIO_SERVICE
+from apps.demo.simulator_info import SimulatorInfo, get_account_url
 from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
@@ -54,7 +55,9 @@ def update_connections(team: Team, organisation: Organisation, simulator_info: S
     for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
         new_url = simulator_info[connection.provider]["base_url"]
         if connection in staging_only:  # staging is the demo's practice environment, which has its own URLs
-            new_url = practice_environment.base_url(connection.provider, simulator_info)
+            new_url = get_account_url(connection.provider, new_url, practice_environment.STAGING)
+        elif connection.base_url.endswith(f".{SCENARIO_SERVICE.slug}"):
+            new_url = get_account_url(connection.provider, new_url, SCENARIO_SERVICE.slug)
         if connection.base_url != new_url:
             _change_base_url(connection, new_url)
 

@@ -9,7 +9,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
 from apps.demo.history.verification import verify_release
-from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo
+from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo, get_account_url
 from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, EnvironmentConnection
@@ -82,15 +82,6 @@ def create_staging(
     return environment
 
 
-def base_url(slug: str, simulator_info: SimulatorInfo) -> str:
-    """Return the base URL of staging's connection to a simulator.
-
-    An `http` connection can change anything under its base URL, so staging's must not overlap production's.
-    """
-    url = simulator_info[slug]["base_url"]
-    return f"{url}.{STAGING}" if slug == "http" else url
-
-
 def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]:
     """Return the connections that the staging environment uses and production does not."""
     uses = EnvironmentConnection.objects.filter(organisation=organisation)
@@ -107,7 +98,7 @@ def _connect(
         by=SYSTEM,
         name=f"{registry.get_provider(slug).name} (staging)",
         provider=slug,
-        base_url=base_url(slug, simulator_info),
+        base_url=get_account_url(slug, simulator_info[slug]["base_url"], STAGING),
         settings=account["settings"],
         credentials=account["credentials"],
     )

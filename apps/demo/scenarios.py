@@ -5,8 +5,10 @@ Every start ends the previous scenario and resets the service's simulated accoun
 
 from __future__ import annotations
 
+import fcntl
 import logging
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import sha256
@@ -14,6 +16,7 @@ from pathlib import Path
 from time import sleep
 from typing import Any
 
+from django.conf import settings
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -24,6 +27,7 @@ from apps.demo.history import services
 from apps.demo.history.data import ENGINEER
 from apps.demo.history.data import SCENARIO_SERVICE as SERVICE
 from apps.demo.history.verification import Outage, verify_release
+from apps.demo.simulator_info import get_account_url
 from apps.demo.teams import TEAMS
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Deployment, Environment
@@ -56,7 +60,7 @@ OUTAGE_DURATION = timedelta(minutes=6)
 
 @dataclass(frozen=True)
 class Scenario:
-    """An incident and the playbook that fixes it. `roles` are the connections that it needs besides hosting and chat."""
+    """An incident and the playbook that fixes it. `roles` are the connections it needs besides hosting and chat."""
 
     label: str
     title: str
@@ -92,6 +96,15 @@ def renew_opening(*, is_outdated: bool = False) -> None:
         logger.warning("The demo's opening rollback was not proposed. %s", error.message)
 
 
+@contextmanager
+def _lock_scenarios() -> Iterator[None]:
+    """Serialize starts. They span several transactions, and a demo runs on one machine, so lock a file."""
+    with (settings.DATA_DIR / "scenarios.lock").open("w") as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)
+        yield
+
+
+@_lock_scenarios()
 @translate_simulator_errors()
 def start(kind: str) -> Rollback:
     """Declare the scenario's incident and propose its fix. Call outside a transaction. Raises `ApplicationError`."""
@@ -128,7 +141,7 @@ def push_fix(run: Rollback) -> str:
     repository = run.environment.connections.get(role=step["role"]).connection.settings["repository"]
     params = {
         "repository": repository,
-        "branch": step["params"]["branch"],
+        "branch": step["parameters"]["branch"],
         "message": f"Fix {run.incident.reference}: {run.incident.title}",
     }
     return str(get_simulators().run_action("github", "commit", **params)["sha"])
@@ -229,7 +242,7 @@ def _reset_accounts(
                 by=SYSTEM,
                 name=f"{registry.get_provider(provider).name} ({SERVICE.name})",
                 provider=provider,
-                base_url=simulators.account(provider)["base_url"],
+                base_url=get_account_url(provider, simulators.account(provider)["base_url"], SERVICE.slug),
                 settings=account["settings"],
                 credentials=account["credentials"],
             )

@@ -20,3 +20,8 @@ class SimulatorDescription(TypedDict):
 
 
 SimulatorInfo = Mapping[str, SimulatorDescription]  # by provider slug
+
+
+def get_account_url(provider: str, simulator_url: str, account: str) -> str:
+    """Return the base URL for an additional account. For some providers, the URL alone identifies what is changed."""
+    return f"{simulator_url}.{account}" if provider in ("http", "upstash") else simulator_url

@@ -77,7 +77,7 @@ sign_in = login_not_required(DemoSignInView.as_view())
 @receiver(user_logged_in)
 def renew_opening_rollback(user: User, **kwargs: object) -> None:
     """Give a commander who arrives long after the demo started a rollback that can still be approved."""
-    if user.email == scenarios.COMMANDER_EMAIL:
+    if user.email == scenarios.COMMANDER_EMAIL and access.is_running_demo():
         with unrestricted():
             scenarios.renew_opening()
 

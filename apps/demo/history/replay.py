@@ -219,9 +219,8 @@ class HistoryReplay:
                 postmortems.publish(postmortem, by=self.commander, number=revision.number)
         with backdated(timestamp + 90 * MINUTE):
             if past.rollback:  # using a playbook makes its review due
-                upkeep.confirm(
-                    Playbook.objects.get(organisation=self.organisation, slug=PLAYBOOK), by=self.people[data.PARTNER]
-                )
+                playbook = Playbook.objects.get(organisation=self.organisation, slug=PLAYBOOK)
+                upkeep.confirm(playbook, by=self.people[data.PARTNER])
             incidents.close(incident, by=self.commander)
 
     def _hold_drill(self, past: data.PastDrill, timestamp: datetime) -> None:
