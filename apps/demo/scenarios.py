@@ -55,7 +55,7 @@ FLAG = "weather-forecast"
 OLD_VARIABLES = {"PUBLIC_API_URL": f"https://api.{SERVICE.slug}.example/v1"}
 MAX_OPENING_AGE = timedelta(minutes=30)  # half of the time until its approval request expires
 MAX_CANCELLATION_SECONDS = 10
-OUTAGE_DURATION = timedelta(minutes=6)
+OUTAGE_DURATION = timedelta(minutes=20)  # longer than the main service's, which stays the default in forms
 
 
 @dataclass(frozen=True)
@@ -179,7 +179,7 @@ def _deploy(environment: Environment, kind: str, author: Person) -> Deployment:
     earlier = environment.deployments.filter(reference__startswith=f"dpl_{SERVICE.slug}").order_by("deployed_at")
     past_times = list(earlier.values_list("deployed_at", flat=True))
     # Only the first releases can be backdated, and so be verified.
-    new_times = [now - timedelta(seconds=1), now] if past_times else [now - timedelta(days=3), now - OUTAGE_DURATION]
+    new_times = [now - timedelta(seconds=1), now] if past_times else [now - timedelta(days=6), now - OUTAGE_DURATION]
     if not scenario.breaks_site:
         new_times.pop()
     releases = [_describe_release(index, time, author) for index, time in enumerate(past_times + new_times)]

@@ -4,16 +4,21 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.approvals.models import Rule
+from apps.approvals.requests.lifecycle import list_awaiting_vote
+from apps.approvals.rules.overlaps import find_overlaps
 from apps.communications.releases.failed_verifications import build_notice_filter
-from apps.demo import seed
+from apps.demo import scenarios, seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
 from apps.detection.models import Alert
 from apps.drills import reminders
 from apps.drills.models import Drill
+from apps.drills.pickers import get_drill_environments
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
@@ -25,6 +30,7 @@ from apps.readiness.checking import run_check
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.registration import poll_and_register
+from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
@@ -52,23 +58,33 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     consume_events()
     reminders.send_reminders()
 
-    open_incident = Incident.objects.active().get()
+    open_incident = Incident.objects.active().get(service__slug="portal")
+    opening = Rollback.objects.get(service__slug=data.SCENARIO_SERVICE.slug)
+    past_runs = Rollback.objects.exclude(pk=opening.pk)
+    open_incidents = [open_incident, opening.incident]
     assert open_incident.environment.live.version == "v2.31.0"
-    assert open_incident.number == Incident.objects.count() == len(data.INCIDENTS) + len(data.DRILLS) + 1
-    about_the_past = Notification.objects.exclude(incident=open_incident)
-    assert not about_the_past.exclude(build_notice_filter(open_incident.environment.live)).exists()
+    assert open_incident.number == Incident.objects.count() - 1 == len(data.INCIDENTS) + len(data.DRILLS) + 1
+    about_the_past = Notification.objects.exclude(incident__in=open_incidents)
+    for incident in open_incidents:
+        about_the_past = about_the_past.exclude(build_notice_filter(incident.environment.live))
+    assert not about_the_past.exists()
     assert simulators.effects() == []
     assert verify_chain(open_incident.organisation_id).fault is None
 
-    past_events = Event.objects.exclude(incident=None).exclude(incident=open_incident)
+    past_events = Event.objects.exclude(incident=None).exclude(incident__in=open_incidents)
     assert not past_events.filter(occurred_at__gt=timezone.now() - timedelta(days=7)).exists()
     assert set(Postmortem.objects.values_list("state", flat=True)) == {"published"}
     assert find_out_of_date(Incident.objects.all()) == set()
     assert Drill.objects.filter(state="held").count() == len(data.DRILLS)
-    assert set(Rollback.objects.values_list("state", flat=True)) == {"succeeded", "failed"}
-    for run in Rollback.objects.all():
+    assert set(past_runs.values_list("state", flat=True)) == {"succeeded", "failed"}
+    for run in past_runs:
         assert run.incident.declared_at < run.proposed_at < run.approved_at < run.finished_at < run.incident.resolved_at
         assert run.approval_request.votes.exists()
+        assert [effect.kind for effect in get_effects(run)] == ["release"]
+        assert run.revision.playbook.last_used_at >= run.finished_at
+        assert run.revision.playbook.review_due_at is None
+    assert not any(overlap.is_tie for overlap in find_overlaps(list(Rule.objects.all())))
+    assert str(get_drill_environments(opening.requester, "portal-release-rollback").rows.get()) == "Portal staging"
 
     for service in data.SERVICES:
         environment = Environment.objects.get(service__slug=service.slug, name="production")
@@ -117,3 +133,24 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     stages = [[proposals.MemberRequest(region)] for region in regions]
     new_group = proposals.propose(proposals.prepare(incident, by=commander, stages=stages))
     assert set(new_group.members.values_list("target__version", flat=True)) == {"v3.7.1"}
+
+    assert_scenarios_can_be_repeated(opening, commander, monkeypatch)
+
+
+def assert_scenarios_can_be_repeated(opening: Rollback, commander: Person, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Part of the test above, because seeding is slow."""
+    waiting = Rollback.objects.filter(environment=opening.environment, state="awaiting_approval")
+    client = Client(HTTP_HOST="localhost")
+    with monkeypatch.context() as late_arrival:
+        late_arrival.setattr(scenarios, "MAX_OPENING_AGE", timedelta(0))
+        client.post("/demo/sign-in/", {"account": commander.email})
+    assert waiting.get() != opening
+
+    for kind in scenarios.SCENARIOS:
+        response = client.post(f"/demo/scenarios/{kind}/")
+        assert response.status_code == 302, response.context["reason"]
+        run = waiting.get()
+        assert response["Location"] == run.get_absolute_url()
+        assert [effect.kind for effect in get_effects(run)] == [kind]
+        assert run.approval_request in list_awaiting_vote(commander)
+        assert Incident.objects.active().get(environment=run.environment) == run.incident

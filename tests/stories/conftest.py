@@ -13,11 +13,11 @@ from tests.stories.cast import TIMEOUT_MS, DemoUsers
 from tests.stories.demo import Demo, running_instance
 
 expect.set_options(timeout=TIMEOUT_MS)
-MODULE_ORDER = {"test_rollback_and_roll_forward": -1, "test_restart": 1}
+MODULE_ORDER = {"test_first_rollback": -2, "test_rollback_and_roll_forward": -1, "test_restart": 1}
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark tests in this folder as stories; run the one needing a fresh demo first and the one stopping it last."""
+    """Mark tests in this folder as stories; run those needing a fresh demo first and the one stopping it last."""
     positions = [index for index, item in enumerate(items) if "/stories/" in str(item.path)]
     story_items = sorted((items[index] for index in positions), key=lambda item: MODULE_ORDER.get(item.path.stem, 0))
     for index, item in zip(positions, story_items, strict=True):

@@ -1,0 +1,108 @@
+"""The demo bar exists only in a running demo, and only for the accounts that the demo created and still shares."""
+
+from collections.abc import Callable
+from io import StringIO
+from typing import Any
+
+import pytest
+from allauth.mfa.models import Authenticator
+from django.core.management import call_command
+from django.test import Client
+
+from apps.accounts import lifecycle
+from apps.accounts.models import Person, User
+from apps.core.ids import new_id
+from apps.demo.events import ACCOUNT_SWITCHED
+from apps.deployments.lifecycle import create_service
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from tests.accounts.factories import OrganisationFactory, PersonFactory
+
+SWITCH = "/demo/switch/"
+
+
+def sign_in(person: Person, **options: Any) -> Client:
+    client = Client(**options)
+    client.force_login(User.objects.get(pk=person.user_id))
+    return client
+
+
+def assert_no_bar(client: Client) -> None:
+    assert "demo-bar" not in client.get("/profile/").text
+    assert client.get("/demo/actions/").status_code == 404
+    for path in (SWITCH, "/demo/scenarios/release/", f"/demo/rollbacks/{new_id()}/commits/"):
+        assert client.post(path, {"account": "stakeholder"}).status_code == 404
+
+
+def test_switch_is_audited_and_replaces_the_session(demo_people: dict[str, Person]) -> None:
+    client = sign_in(demo_people["incident-commander"])
+    for role, location in [("founder", "/rules/"), ("stakeholder", "/"), ("incident-commander", "/")]:
+        old_key = client.session.session_key
+        assert client.post(SWITCH, {"account": role, "next": "/rules/"})["Location"] == location
+        assert client.session["_auth_user_id"] == str(demo_people[role].user_id)
+        assert not client.session.exists(old_key)
+        assert "demo-bar" in client.get("/", follow=True).text
+    assert Event.objects.filter(kind=ACCOUNT_SWITCHED.name).count() == 3
+    assert client.post(SWITCH, {"account": "founder", "next": "https://elsewhere.example/"})["Location"] == "/"
+
+
+def test_switch_requires_a_signed_in_post_with_csrf_token(demo_people: dict[str, Person]) -> None:
+    client = sign_in(demo_people["stakeholder"], enforce_csrf_checks=True)
+    assert client.get(SWITCH, {"account": "founder"}).status_code == 405
+    assert client.post(SWITCH, {"account": "founder"}).status_code == 403
+    assert Client().post(SWITCH, {"account": "founder"})["Location"].startswith("/accounts/login/")
+
+
+def change_password(person: Person, password: str) -> Person:
+    person.user.set_password("no longer the shared one")
+    person.user.save()
+    return person
+
+
+def add_second_factor(person: Person, password: str) -> Person:
+    Authenticator.objects.create(user=person.user, type=Authenticator.Type.TOTP, data={})
+    return person
+
+
+def join_real_organisation(person: Person, password: str) -> Person:
+    Person.objects.create(organisation=OrganisationFactory(), user=person.user, email=person.email, name="Mia")
+    return person
+
+
+def replace_with_copy(person: Person, password: str) -> Person:
+    create_service(person.organisation, by=SYSTEM, slug="portal", name="Portal")
+    Person.objects.filter(pk=person.pk).update(email="former@harbour.example")
+    User.objects.filter(pk=person.user_id).update(email="former@harbour.example")
+    fields = {"email": person.email, "name": person.name, "roles": ["founder"], "password": password}
+    return lifecycle.add_person(person.organisation, by=SYSTEM, **fields)
+
+
+def add_real_member(person: Person, password: str) -> Person:
+    Person.objects.filter(pk=person.pk).update(active=False)
+    return PersonFactory(organisation=person.organisation, roles=["founder"])
+
+
+@pytest.mark.parametrize(
+    "make_real", [change_password, add_second_factor, join_real_organisation, replace_with_copy, add_real_member]
+)
+def test_real_account_is_neither_origin_nor_target(
+    demo_people: dict[str, Person], demo_password: str, make_real: Callable[[Person, str], Person]
+) -> None:
+    real_person = make_real(demo_people["founder"], demo_password)
+    assert_no_bar(sign_in(real_person))
+    client = sign_in(demo_people["incident-commander"])
+    for account in ("founder", real_person.email):
+        assert client.post(SWITCH, {"account": account}).status_code == 404
+    assert client.post(SWITCH, {"account": "stakeholder"}).status_code == 302
+
+
+@pytest.mark.parametrize("urlconf", ["rollback_portal.urls", "tests.demo.urls"])
+def test_no_bar_in_an_installation(demo_people: dict[str, Person], settings: Any, urlconf: str) -> None:
+    settings.MODE, settings.ROOT_URLCONF = "up", urlconf
+    assert_no_bar(sign_in(demo_people["founder"]))
+
+
+def test_no_bar_for_an_account_that_is_reactivated_after_retirement(demo_people: dict[str, Person]) -> None:
+    call_command("retire-demo", stdout=StringIO())
+    Person.objects.update(active=True)
+    assert_no_bar(sign_in(demo_people["founder"]))
