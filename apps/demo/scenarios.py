@@ -80,16 +80,18 @@ SCENARIOS = {  # by kind of effect
 
 
 def renew_opening(*, is_outdated: bool = False) -> None:
-    """Start the release scenario, unless it is recent or a user has acted on it or started another.
-
-    `is_outdated` says that its plan is no longer valid. A failure is logged, so that start-up and sign-in continue.
-    """
+    """Replace an undecided release scenario that is old, or whose plan `is_outdated`, unless another followed it."""
     runs = Rollback.objects.filter(organisation__slug=TEAM.slug, service__slug=SERVICE.slug)
-    if run := runs.select_related("revision__playbook").order_by("number").last():
-        is_undecided = run.state in (RollbackState.AWAITING_APPROVAL, RollbackState.EXPIRED)
-        is_opening = is_undecided and run.revision.playbook.slug == SCENARIOS["release"].playbook
-        if not (is_opening and (is_outdated or run.proposed_at < timezone.now() - MAX_OPENING_AGE)):
-            return
+    run = runs.select_related("revision__playbook").order_by("number").last()
+    if run is None or run.revision.playbook.slug != SCENARIOS["release"].playbook:
+        return
+    is_undecided = run.state in (RollbackState.AWAITING_APPROVAL, RollbackState.EXPIRED)
+    if is_undecided and (is_outdated or run.proposed_at < timezone.now() - MAX_OPENING_AGE):
+        start_opening()
+
+
+def start_opening() -> None:
+    """Start the release scenario. A failure is logged, so that start-up or sign-in continues."""
     try:
         start("release")
     except ApplicationError as error:

@@ -159,6 +159,7 @@ def _seed_history_and_incident(simulators: Simulators) -> None:
     with transaction.atomic():
         _open_status_page(production.select_related("service").order_by("service__name"), people["admin"])
         _declare_incident(main_environment, people)
+    scenarios.start_opening()
 
 
 def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:

@@ -8,7 +8,7 @@ from apps.demo import access
 from apps.demo.teams import TEAMS
 
 FEATURED_ROLES = {
-    "incident-commander": "Start here. A rollback is waiting for your approval.",
+    "incident-commander": "Start here. Approves rollbacks and leads incidents.",
     "stakeholder": "Follows the incident without technical detail.",
     "reliability-partner": "Maintains playbooks and drills, and reviews the metrics.",
 }
