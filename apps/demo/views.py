@@ -8,6 +8,7 @@ from allauth.account.signals import user_logged_in
 from django import forms
 from django.contrib import messages
 from django.contrib.auth.decorators import login_not_required
+from django.contrib.auth.models import AnonymousUser
 from django.db import transaction
 from django.dispatch import receiver
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBase
@@ -15,10 +16,11 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts import sessions
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.requests import Request, get_user
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.sign_in.views import SignInView, sign_in_with_password
 from apps.demo import access, bar, events, scenarios
@@ -130,11 +132,19 @@ def _get_team_or_404(request: Request) -> dict[str, Person]:
 
 
 def _switch_to(request: Request, person: Person, next_url: str) -> HttpResponse:
-    """End the session, and sign in through the login form so that its checks and audit events apply."""
+    """Sign in through the login form, so that its checks and audit events apply, and end the old session.
+
+    The old session ends last. Otherwise the open page's background requests would be redirected to sign-in meanwhile.
+    """
     with transaction.atomic():
         record_event(events.ACCOUNT_SWITCHED, request.person, by=request.person, name=person.name)
+    old_user, old_session = get_user(request), request.session
+    request.user, request.session = AnonymousUser(), type(old_session)()
     with unrestricted():
-        return sign_in_with_password(request, person.email, access.read_password(), next_url)
+        response = sign_in_with_password(request, person.email, access.read_password(), next_url)
+    sessions.revoke(old_user, only_keys=[old_session.session_key or ""])
+    old_session.delete()
+    return response
 
 
 @require_http_methods(["GET", "POST"])

@@ -10,15 +10,15 @@ approvals: {all_of: [incident-commander], due_minutes: 15}
 steps:
   - name: Branch from the production tag
     use: code.create_branch
-    with: {branch: "hotfix/inc-{incident.number}", source: "{previous.version}"}
+    with: {branch: "hotfix/{incident.number}", source: "{previous.version}"}
   - name: Commit the fix
-    manual: Commit the fix to branch hotfix/inc-{incident.number}. In the demo, select Push a fix at the top of the page.
+    manual: Commit the fix to branch hotfix/{incident.number}. In the demo, select Push a fix at the top of the page.
   - name: Run the tests
     use: code.dispatch_workflow
-    with: {workflow: hotfix.yml, ref: "hotfix/inc-{incident.number}", inputs: {stage: checks}}
+    with: {workflow: hotfix.yml, ref: "hotfix/{incident.number}", inputs: {stage: checks}}
   - name: Build the hotfix
     use: hosting.build
-    with: {branch: "hotfix/inc-{incident.number}"}
+    with: {branch: "hotfix/{incident.number}"}
     timeout_seconds: 900
   - name: Approve the hotfix
     approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 15}

@@ -6,7 +6,7 @@ owner: Reliability Partner
 keeps_release: true
 applies_to: {services: [callsheets]}
 recovery: {scope: data, data_loss: always}
-approvals: {all_of: [incident-commander, founder], due_minutes: 15}
+approvals: {all_of: [founder], due_minutes: 15}
 inputs:
   moment: {title: Restore time, kind: time, required: true}
 steps:

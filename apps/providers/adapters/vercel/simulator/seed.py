@@ -88,7 +88,9 @@ def add_organisation(state: State, organisation: Organisation, epoch: float) -> 
         "user": f"user_{organisation.id_fragment.lower()}",
     }
     state["tokens"][get_access_token(organisation)] = organisation.team
-    project = _build_project(organisation, epoch)
+    # Joining again resets a project, which must not look like a change to its variables.
+    first_joined_at = state.setdefault("joined_at", {}).setdefault(organisation.slug, epoch)
+    project = _build_project(organisation, first_joined_at)
     state["projects"][organisation.project] = project
 
     # Every domain points to the last release that was promoted.
