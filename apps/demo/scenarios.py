@@ -37,6 +37,7 @@ from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook, Revision
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
+from apps.releases.tracking import host
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import commands, proposals
@@ -189,6 +190,7 @@ def _deploy(environment: Environment, kind: str, author: Person) -> Deployment:
     if kind == "configuration":
         releases[-2]["variables"] = OLD_VARIABLES
     hosted_deployments = _reset_accounts(environment, scenario, releases)
+    host.clear_cache()  # or planning would not find the new releases
 
     deployments = []
     for hosted, deployed_at in zip(hosted_deployments[len(past_times) :], new_times, strict=True):

@@ -28,10 +28,12 @@ def sign_in(person: Person, **options: Any) -> Client:
 
 
 def assert_no_bar(client: Client) -> None:
-    assert "demo-bar" not in client.get("/profile/").text
+    page = client.get("/profile/")
+    assert "demo-bar" not in page.text
+    form = {"account": "stakeholder", "form_organisation": page.context["organisation"].pk}
     assert client.get("/demo/actions/").status_code == 404
     for path in (SWITCH, "/demo/scenarios/release/", f"/demo/rollbacks/{new_id()}/commits/"):
-        assert client.post(path, {"account": "stakeholder"}).status_code == 404
+        assert client.post(path, form).status_code == 404
 
 
 def test_switch_is_audited_and_replaces_the_session(demo_people: dict[str, Person]) -> None:
