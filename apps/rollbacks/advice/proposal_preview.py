@@ -40,6 +40,7 @@ from apps.rollbacks.planning.read_policy import (
 )
 from apps.rollbacks.planning.repair_step import predict_repair_step
 from apps.rollbacks.planning.target_check import require_available_target
+from apps.rollbacks.stored_types import Finding
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
 READ_TIMEOUT_SECONDS = 4.0
@@ -120,11 +121,10 @@ class ProposalPreview:
         return self.draft.risks if self.draft else ()
 
     @property
-    def warnings(self) -> list[str]:
+    def findings(self) -> list[Finding]:
         """The findings for approvers, except those about reads that only a preview skips."""
         findings = self.draft.findings if self.draft else ()
-        texts = [finding["text"] for finding in findings if finding["level"] != "ok"]
-        return [text for text in texts if not text.endswith(SKIPPED_READ_MESSAGES)]
+        return [finding for finding in findings if not finding["text"].endswith(SKIPPED_READ_MESSAGES)]
 
     @property
     def typical_seconds(self) -> float:

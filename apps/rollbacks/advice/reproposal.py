@@ -39,7 +39,7 @@ def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None
     if rollback.kind == "rollback" and get_survivor(rollback.incident).resolved_at:
         return None
     slug = plan["playbook"]["slug"]
-    if _has_reached_target(rollback):
+    if has_reached_target(rollback):
         return None
     if not get_available(rollback.organisation_id).filter(slug=slug).exists():
         return None
@@ -69,7 +69,7 @@ def get_form_values(rollback: Rollback) -> dict[str, str]:
     }
 
 
-def _has_reached_target(rollback: Rollback) -> bool:
+def has_reached_target(rollback: Rollback) -> bool:
     """Return True if the run's target release is already in place, so that there is nothing to propose again."""
     if rollback.target_id == rollback.previous_id:  # the run was never meant to change the release
         return False

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from django import template
 
-from apps.approvals.views.forms import read_submitted_vote
 from apps.core.exceptions import ForbiddenError, NotFoundError
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.views.panel import PanelOptions, build_panel_context, pop_saved_ballot
+from apps.rollbacks.views.panel import PanelOptions, build_panel_context, read_submitted_ballot
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 register = template.Library()
@@ -30,5 +29,5 @@ def rollback_panel(context: template.RequestContext, rollback: Rollback) -> dict
     return {
         **build_panel_context(request, rollback, options),
         "request": request,
-        "submitted": read_submitted_vote(pop_saved_ballot(request, rollback)),
+        "submitted": read_submitted_ballot(request, rollback),
     }

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from uuid import UUID
 
 from django.contrib import messages
+from django.db.models import Q
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.debug import sensitive_post_parameters
@@ -14,6 +16,8 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
@@ -21,9 +25,10 @@ from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Plan, Rollback
 from apps.rollbacks.planning.difference import compare_plans
-from apps.rollbacks.planning.new_verdicts import describe_new_verdict
+from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.views.forms import PlanVoteForm
 from apps.rollbacks.views.panel import build_page_context, get_return_url
+from apps.rollbacks.views.run_page import with_page_relations
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 
@@ -34,24 +39,31 @@ def create_approval(request: Request, pk: UUID) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     if rollback.group:
         return _redirect_to_group(request, rollback.group)
+    return submit_vote(request, rollback, partial(_render_with_error, request, rollback))
+
+
+def submit_vote(
+    request: Request, subject: Rollback | RollbackGroup, render_error: Callable[[str, str, int], HttpResponse]
+) -> HttpResponse:
+    """Record the submitted vote. `render_error` shows the subject's page with a message, for a field, with a status."""
     ballot = PlanVoteForm(request.POST).to_ballot()
     if ballot.is_rejection and not ballot.note:
         error_message = "Enter a note explaining why you are rejecting this plan. Your decision was not recorded."
-        return _render_with_error(request, rollback, error_message, "note")
+        return render_error(error_message, "note", 422)
     if password_error := verify_inline_password(request):
-        return _render_with_error(request, rollback, f"{password_error} Your decision was not recorded.", "password")
-    require_recent_sign_in(request, next_url=get_return_url(request, rollback))
+        return render_error(f"{password_error} Your decision was not recorded.", "password", 422)
+    require_recent_sign_in(request, next_url=get_return_url(request, subject))
     try:
-        commands.submit_ballot(rollback, ballot, by=request.person)
+        commands.submit_ballot(subject, ballot, by=request.person)
     except StaleRequestError as error:
-        if describe_new_verdict(rollback):  # the target was found to be bad; the plan itself has no diff to show
-            return _render_with_error(request, rollback, error.message, field="", status=409)
-        return _render_changes(request, rollback, ballot.content_hash)
+        runs = [subject] if isinstance(subject, Rollback) else list(subject.members.all())
+        if describe_new_verdicts(runs):  # a target was found to be bad; the plan itself has no diff to show
+            return render_error(error.message, "", 409)
+        subject.refresh_from_db()
+        return _render_changes(request, subject, ballot.content_hash)
     except InvalidInputError as error:
-        return _render_with_error(
-            request, rollback, f"{error.message} Your approval was not recorded.", str(error.extra.get("field", ""))
-        )
-    return redirect(get_return_url(request, rollback))
+        return render_error(f"{error.message} Your approval was not recorded.", str(error.extra.get("field", "")), 422)
+    return redirect(get_return_url(request, subject))
 
 
 def _redirect_to_group(request: Request, group: RollbackGroup) -> HttpResponse:
@@ -60,7 +72,7 @@ def _redirect_to_group(request: Request, group: RollbackGroup) -> HttpResponse:
 
 
 def _render_with_error(
-    request: Request, rollback: Rollback, error_message: str, field: str, status: int = 422
+    request: Request, rollback: Rollback, error_message: str, field: str, status: int
 ) -> HttpResponse:
     messages.error(request, error_message)
     context = build_page_context(request, get_rollback_or_404(request, rollback.pk))
@@ -74,19 +86,36 @@ def plan_changes(request: Request, pk: UUID) -> HttpResponse:
     return _render_changes(request, get_rollback_or_404(request, pk), request.GET.get("read", ""), status=200)
 
 
-def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, status: int = 409) -> HttpResponse:
-    """Show how the plan, or production, has changed since the user viewed the plan."""
-    rollback = get_rollback_or_404(request, rollback.pk)
-    is_same_plan = viewed_hash == rollback.plan_hash
-    viewed_plan = Plan.objects.filter(organisation=rollback.organisation, hash=viewed_hash).first()
-    diff = _describe_production_change(rollback) if is_same_plan else compare_plans(viewed_plan, rollback.plan)
+def _render_changes(
+    request: Request, subject: Rollback | RollbackGroup, viewed_hash: str, *, status: int = 409
+) -> HttpResponse:
+    """Show how each plan that the user may see, or its environment, has changed since they viewed it."""
+    is_group = isinstance(subject, RollbackGroup)
+    runs = Rollback.objects.filter(Q(group=subject.pk) if is_group else Q(pk=subject.pk)).order_by("number")
+    is_same_plan = viewed_hash == subject.plan_hash
+    changes = []
+    for run in with_page_relations(filter_by_visibility(runs, get_internal_visibility(request.person))):
+        if not is_same_plan:
+            viewed_plan = _find_viewed_plan(run, viewed_hash)
+            if viewed_plan != run.plan:
+                changes.append((run, compare_plans(viewed_plan, run.plan)))
+        elif not is_group or run.is_stale_in(run.environment):
+            changes.append((run, _describe_production_change(run)))
     context = {
-        "rollback": rollback,
+        "subject": subject,
+        "is_group": is_group,
         "viewed_hash": viewed_hash,
         "is_same_plan": is_same_plan,
-        **diff,
+        "changes": changes,
     }
     return render(request, "rollbacks/changed.html", context, status=status)
+
+
+def _find_viewed_plan(run: Rollback, viewed_hash: str) -> Plan | None:
+    """Return the run's plan with this hash, or its plan in the coordinated rollback that had this hash."""
+    requests = ApprovalRequest.objects.filter(joint__content_hash=viewed_hash, subject_id=str(run.pk))
+    plans = Plan.objects.filter(organisation_id=run.organisation_id)
+    return plans.filter(Q(hash=viewed_hash) | Q(hash__in=requests.values("content_hash"))).first()
 
 
 def _describe_production_change(rollback: Rollback) -> dict[str, object]:
@@ -120,7 +149,7 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_pause(request: Request, pk: UUID) -> HttpResponse:
     """Pause before the next request."""
-    return _apply_control_action(request, pk, commands.pause)
+    return apply_control_action(request, get_rollback_or_404(request, pk), commands.pause)
 
 
 @require_POST
@@ -138,10 +167,11 @@ def create_resumption(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
     """Cancel the run, so that nothing new is sent."""
-    return _apply_control_action(request, pk, commands.cancel)
+    return apply_control_action(request, get_rollback_or_404(request, pk), commands.cancel)
 
 
-def _apply_control_action(request: Request, pk: UUID, action: Callable[..., Rollback]) -> HttpResponse:
-    rollback = get_rollback_or_404(request, pk)
-    action(rollback, by=request.person, reason=ReasonForm(request.POST).get_reason())
-    return redirect(get_return_url(request, rollback))
+def apply_control_action(
+    request: Request, subject: Rollback | RollbackGroup, action: Callable[..., object]
+) -> HttpResponse:
+    action(subject, by=request.person, reason=ReasonForm(request.POST).get_reason())
+    return redirect(get_return_url(request, subject))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
@@ -21,6 +21,7 @@ from apps.accounts.reauthentication import pop_pending_form
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.allauth_adapter import get_next_url
 from apps.accounts.visibility import get_visibility
+from apps.approvals.ballot import Ballot
 from apps.approvals.views.forms import read_submitted_vote
 from apps.deployments.live_sources import list_crashing_processes
 from apps.health.readings import Readings, get_readings
@@ -30,15 +31,17 @@ from apps.incidents.recovery import get_recovery
 from apps.incidents.scope import focus_on
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
+from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
 from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.rollbacks.step_requests import get_open_requests
-from apps.rollbacks.views.run_page import LoadedRun, build_shared_context, build_status_context, load_run
+from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_run
 from apps.rollbacks.views.viewer_context import (
     build_ballot,
     build_cancel_dialog,
@@ -61,6 +64,24 @@ class PanelOptions:
     is_embedded: bool = False  # on the incident's page
     is_expanded: bool = False  # phones show the approval form in the page, because it was submitted with an error
 
+    @classmethod
+    def from_query(cls, request: Request, subject: Rollback | RollbackGroup) -> PanelOptions:
+        """Read the options that `query_string` wrote."""
+        viewed_hash = request.GET.get("plan_hash") or subject.plan_hash
+        return cls(get_return_url(request, subject), viewed_hash, "embedded" in request.GET, "expanded" in request.GET)
+
+    def build_context(self, subject: Rollback | RollbackGroup) -> dict[str, object]:
+        """Return the context that the panels of a run and of a coordinated rollback share."""
+        return {
+            "panel": self,
+            "return_url": self.return_url,
+            # A page can have several panels. The hash keeps a reload from carrying checked boxes over to a new plan.
+            "id_prefix": f"{subject.reference}-{subject.plan_hash[:8]}",
+            "cancel_id": f"cancel-{subject.reference}" if self.is_embedded else "cancel",
+            "is_in_progress": subject.state not in DECISION_STATES,
+            "submitted": read_submitted_vote(None),  # an empty vote form
+        }
+
     @property
     def query_string(self) -> str:
         parameters = {"next": self.return_url, "plan_hash": self.viewed_hash}
@@ -71,21 +92,16 @@ class PanelOptions:
         return urlencode(parameters)
 
 
-def get_return_url(request: Request, rollback: Rollback) -> str:
-    """Return the local page that a form was submitted from, or else the rollback's page."""
-    return get_next_url(request, default=reverse("rollbacks:detail", args=[rollback.pk]))
+def get_return_url(request: Request, subject: Rollback | RollbackGroup) -> str:
+    """Return the local page that a form was submitted from, or else the subject's page."""
+    return get_next_url(request, default=subject.get_absolute_url())
 
 
 @require_GET
 def panel_fragment(request: Request, pk: UUID) -> HttpResponse:
     """The viewer's panel and, on the rollback's page, their controls and reminder buttons."""
     rollback = get_rollback_or_404(request, pk)
-    options = PanelOptions(
-        return_url=get_return_url(request, rollback),
-        viewed_hash=request.GET.get("plan_hash") or rollback.plan_hash,
-        is_embedded="embedded" in request.GET,
-        is_expanded="expanded" in request.GET,
-    )
+    options = PanelOptions.from_query(request, rollback)
     return render(request, "rollbacks/_panel_partials.html", build_panel_context(request, rollback, options))
 
 
@@ -109,14 +125,18 @@ def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
     viewed_hash = request.POST.get("plan_hash") or rollback.plan_hash
     options = PanelOptions(get_return_url(request, rollback), viewed_hash, is_expanded=bool(request.POST))
     context = _add_viewer_context(request, run, shared_context, options)
-    submitted = request.POST or pop_saved_ballot(request, rollback)
-    return {**context, "cursor": cursor, "submitted": read_submitted_vote(submitted)}
+    return {**context, "cursor": cursor, "submitted": read_submitted_ballot(request, rollback, request.POST)}
 
 
-def pop_saved_ballot(request: Request, rollback: Rollback) -> QueryDict | None:
-    """Return what the viewer entered before they had to reauthenticate, unless the plan has changed since."""
-    saved = pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
-    return saved if saved and saved.get("plan_hash") == rollback.plan_hash else None
+def read_submitted_ballot(request: Request, subject: Rollback | RollbackGroup, data: QueryDict | None = None) -> Ballot:
+    """Return the approval form's values from `data`, or from a submission that reauthentication interrupted."""
+    url_name = "rollbacks:create_approval" if isinstance(subject, Rollback) else "rollbacks:create_group_approval"
+    data = data or pop_pending_form(request, reverse(url_name, args=[subject.pk]))
+    ballot = read_submitted_vote(data)
+    if data and data.get("plan_hash") == subject.plan_hash:
+        return ballot
+    # Accepted risks and the typed confirmation apply only to the plan that the user reviewed.
+    return replace(ballot, accepts=[], confirm="")
 
 
 def _add_viewer_context(
@@ -128,13 +148,7 @@ def _add_viewer_context(
         **status,
         **_build_controls_context(run, request.person),
         "rollback": rollback,
-        "panel": options,
-        "return_url": options.return_url,
-        # A page can have several panels. The hash keeps a reload from carrying checked boxes over to a new plan.
-        "id_prefix": f"{rollback.reference}-{rollback.plan_hash[:8]}",
-        "cancel_id": f"cancel-{rollback.reference}" if options.is_embedded else "cancel",
-        "is_in_progress": rollback.state not in DECISION_STATES,
-        "submitted": read_submitted_vote(None),  # an empty vote form
+        **options.build_context(rollback),
     }
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         ballot = build_ballot(rollback, request, status["approval_card"], run.plan)

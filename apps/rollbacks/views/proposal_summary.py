@@ -17,9 +17,8 @@ from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.rollbacks import declaration
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.groups.views.shared_items import SharedItem, collect
 from apps.rollbacks.planning.approval_rules import build_unsaved_request
-from apps.rollbacks.planning.formatting import list_destructive_previews
+from apps.rollbacks.presenters import PlanReview, SharedItem, collect
 from apps.rollbacks.views.proposal_submission import Submission
 
 
@@ -53,6 +52,7 @@ def build_summary_context(submission: Submission, previews: Sequence[ProposalPre
     There is one preview per environment. `collect` merges their values, so that each distinct one is listed once.
     """
     detailed_previews = [preview for preview in previews if may(submission.person, SEE_INTERNAL, preview.environment)]
+    review = PlanReview(previews)
     return {
         "submission": submission,
         "incident": submission.incident,
@@ -62,18 +62,11 @@ def build_summary_context(submission: Submission, previews: Sequence[ProposalPre
         "approvals": _list_approvals(previews, get_role_names(submission.person.organisation_id)),
         "needs_no_approval": bool(previews) and all(preview.policy.needs_no_approval for preview in previews),
         "is_loss_unknown": not previews or not all(preview.is_complete for preview in previews),
-        "losses": [loss.text for loss in collect(previews, lambda preview: preview.losses)],
-        "risks": [risk.text for risk in collect(previews, lambda preview: preview.risks)],
-        "review": {
-            "warnings": collect(detailed_previews, lambda preview: preview.warnings),
-            "destructive_previews": collect(detailed_previews, _list_destructive_previews),
-            "precautions": collect(previews, lambda preview: preview.definition.safeguards),
-        },
+        "losses": [loss.text for loss in review.losses],
+        "risks": [risk.text for risk in review.risks],
+        "review": review,
+        "internal_review": PlanReview(detailed_previews),
     }
-
-
-def _list_destructive_previews(preview: ProposalPreview) -> Sequence[object]:
-    return list_destructive_previews(preview.plan) if preview.plan else []
 
 
 def _list_approvals(

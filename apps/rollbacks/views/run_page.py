@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -24,14 +24,12 @@ from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.recovery import get_recovery
 from apps.incidents.scope import focus_on
 from apps.incidents.streams import get_audience_visibility
-from apps.playbooks.library import get_definition
 from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.changes import get_changes
 from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
-from apps.rollbacks.effects import get_effects
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
@@ -41,10 +39,11 @@ from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
-from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.recent_changes import find_suggestion_finding
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.planning.title import build_run_title
+from apps.rollbacks.presenters import LoadedRun, PlanReview
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
@@ -52,7 +51,6 @@ from apps.rollbacks.progress.forecast import (
     estimate_recovery_at,
     find_step_awaiting_approval,
 )
-from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.progress.stages import list_stage_rows
@@ -74,20 +72,8 @@ CHART_LEAD_IN = timedelta(minutes=5)
 MIN_CHART_POINTS = 5
 
 
-@dataclass(frozen=True)
-class LoadedRun:
-    """A rollback with its plan and steps, loaded once for all parts of a page."""
-
-    rollback: Rollback
-    plan: PlanDocument
-    steps: list[Step]
-    active_toggles: list[ActiveToggle]  # such as a maintenance page that is still on
-
-
 def load_run(rollback: Rollback) -> LoadedRun:
-    plan = load_plan(rollback)
-    steps = list(rollback.steps.prefetch_related("attempts"))
-    return LoadedRun(rollback, plan, steps, list_active_toggles(rollback, plan, steps))
+    return LoadedRun(rollback, list(rollback.steps.prefetch_related("attempts")))
 
 
 def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
@@ -167,14 +153,14 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "before_start": rollback.approved_at is None,
         "is_active": rollback.state in ACTIVE_STATES,
         "is_finished": is_finished,
-        "effects": get_effects(rollback, run.steps),
+        "effects": run.effects,
         "error_percent": None if readings.stale else readings.error_percent,
         "is_failing": exceeds_threshold(readings, rollback.environment.error_limit_percent),
         "estimated_duration": estimate_duration(run.steps),
         "healthy_at": recovery_at,
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
-        "precautions": () if is_finished else get_definition(rollback.revision).safeguards,
+        "precautions": () if is_finished else PlanReview([run]).precautions,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
         "run_ahead": find_run_ahead(rollback, now),  # the run that this one is queued behind
         "has_repaired_schema": any(
@@ -264,7 +250,8 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     is_pending = rollback.state == RollbackState.AWAITING_APPROVAL
     # A plan is out of date if its target release was found to be faulty after planning.
     faulty_target_message = describe_new_verdict(rollback) if is_pending else ""
-    previews = formatting.list_destructive_previews(run.plan)
+    review = PlanReview([run])
+    previews = [item.value for item in review.destructive_previews]
     # Show since when data would be lost, unless the preview of a destructive step already does.
     has_loss_window = bool(run.plan["losses"] and list_switch_steps(run.plan)) and not previews
     return {
@@ -272,12 +259,10 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
         "database": formatting.describe_database_impact(run.plan),
         "destructive_previews": previews,
         "loss_window_start": get_loss_window_start(rollback) if has_loss_window else None,
-        "findings": [
-            {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
-        ],
+        "findings": review.findings,
         "recent_changes": _load_recent_changes(rollback),
         "new_verdict": faulty_target_message,
-        "is_stale": bool(faulty_target_message) or (is_pending and rollback.is_stale_in(rollback.environment)),
+        "is_stale": bool(faulty_target_message) or run.is_stale,
     }
 
 
@@ -289,9 +274,6 @@ def _load_recent_changes(rollback: Rollback) -> dict[str, object]:
     stored = finding["recent_changes"]
     changes = [{**change, "at": datetime.fromisoformat(change["at"])} for change in stored["changes"]]
     return {"changes": changes, "unknowns": stored["unknowns"], "is_contrary": finding["level"] != "ok"}
-
-
-FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
 def _build_rto_context(rollback: Rollback) -> dict[str, object]:

@@ -20,7 +20,7 @@ from apps.releases.tracking import host, host_polling
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
@@ -132,7 +132,7 @@ def test_shared_precautions_are_listed_once(fleet):
         for environment in (fleet.eu, fleet.us)
     ]
     response = get_page(sign_in(fleet.ava), fleet.propose(members).get_absolute_url())
-    assert (len(response.context["review"]["plans"]), response.content.count(b"A backup exists.")) == (2, 1)
+    assert (len(response.context["plans"]), response.content.count(b"A backup exists.")) == (2, 1)
 
 
 def test_each_approver_decides_once_on_the_group_page(fleet):
@@ -142,7 +142,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     url, member, browser = group.get_absolute_url(), get_member(group, fleet.eu), sign_in(fleet.ava)
     context = get_page(browser, url).context
     assert [item.title for item in context["pending_items"]] == [group.title]
-    assert (len(context["approval_sections"]), len(context["review"]["plans"]), len(context["code_changes"])) == (
+    assert (len(context["approval_sections"]), len(context["plans"]), len(context["code_changes"])) == (
         1,
         2,
         2,
@@ -172,9 +172,29 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     fleet.deploy_externally(fleet.us, 1)
     host_polling.poll_now(fleet.us)
     assert b"data-stale-plans" in get_page(browser, url).content
+    response = sign_in(fleet.cleo).post(f"{url}approval/", vote)
+    assert (response.status_code, [run.environment for run, _ in response.context["changes"]]) == (409, [fleet.us])
     assert sign_in(fleet.rae).post(f"{url}plans/").url == url
     assert get_page(browser, f"{url}controls/?plan_hash={vote['plan_hash']}").context["is_outdated"]
-    assert browser.post(f"{url}approval/", vote).status_code == 409
+    response = browser.post(f"{url}approval/", vote)
+    diffs = {run.environment: change for run, change in response.context["changes"]}
+    assert (response.status_code, diffs[fleet.us]["sentences"][0]["fact"]) == (409, "Current release: v1.1.0")
+
+
+def test_group_without_a_release_switch_shows_its_effects_instead_of_a_target(fleet):
+    content = "version: 1\nslug: drain\nname: Drain\nsteps:\n  - {name: Drain the queue, manual: Drain it.}\n"
+    revision = playbooks.publish(
+        playbooks.create_draft(fleet.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="For the test"
+    )
+    group = fleet.propose([MemberRequest(environment, revision) for environment in (fleet.eu, fleet.us)])
+    response = get_page(sign_in(fleet.ava), group.get_absolute_url())
+    assert (response.context["progress"].title, response.context["code_changes"]) == (
+        "Apply a fix to api eu and us",
+        [],
+    )
+    assert set(re.findall(r'data-planned-effect="(\w+)"', response.text)) == {"other"}
+    body = make_api_client(fleet.ava).get(f"/api/v1/rollback-groups/{group.pk}").json()
+    assert body["planned_effects"] == [{"kind": "other", "summary": "Run “Drain the queue”"}]
 
 
 def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):

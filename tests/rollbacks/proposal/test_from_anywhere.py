@@ -243,7 +243,7 @@ def test_release_selects_every_production_environment_that_runs_it(fleet):
     DeploymentFactory(environment=staging, version="v1.2.0", commit=fleet.eu.live.commit)
     browser = sign_in(fleet.rae)
     context = browser.get(URL, {"release": fleet.eu.live.release_id}, follow=True).context
-    assert [change.applies_to_all for change in context["code_changes"]] == [True]
+    assert [change.applies_to_all for change in context["review"].code_changes] == [True]
     members = context["form"].members
     assert {member.environment.name: member.is_selected for member in members} == {
         "eu": True,

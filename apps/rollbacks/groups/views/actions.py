@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from uuid import UUID
 
@@ -12,43 +11,21 @@ from django.shortcuts import redirect
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_POST
 
-from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
-from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
-from apps.core.forms import ReasonForm
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.groups.views.pages import get_first_member_or_404, get_return_url, render_page
-from apps.rollbacks.views.forms import PlanVoteForm
-
-STALE_MESSAGE = (
-    "The plans or an environment changed while you were reviewing them, so your decision was not recorded. This page "
-    "shows the current state."
-)
+from apps.rollbacks.groups.views.pages import get_first_member_or_404, render_page
+from apps.rollbacks.views.actions import apply_control_action, submit_vote
+from apps.rollbacks.views.panel import get_return_url
 
 
 @sensitive_post_parameters("password")
 @require_POST
 def create_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Approve or reject the plans that the user viewed. If they have changed, respond with 409 and the new plans."""
-    group = _get_group_or_404(request, pk)
-    ballot = PlanVoteForm(request.POST).to_ballot()
-    if ballot.is_rejection and not ballot.note:
-        error_message = "Enter a note explaining why you are rejecting these plans. Your decision was not recorded."
-        return _render_with_error(request, pk, error_message, "note")
-    if password_error := verify_inline_password(request):
-        return _render_with_error(request, pk, f"{password_error} Your decision was not recorded.", "password")
-    require_recent_sign_in(request, next_url=get_return_url(request, group))
-    try:
-        commands.submit_ballot(group, ballot, by=request.person)
-    except StaleRequestError:
-        return _render_with_error(request, pk, STALE_MESSAGE, status=409)
-    except InvalidInputError as error:
-        return _render_with_error(request, pk, error.message, str(error.extra.get("field", "")))
-    return redirect(get_return_url(request, group))
+    """Approve or reject the plans that the user viewed. If they have changed, respond with 409 and a diff."""
+    return submit_vote(request, _get_group_or_404(request, pk), partial(_render_with_error, request, pk))
 
 
 @require_POST
@@ -68,13 +45,13 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_pause(request: Request, pk: UUID) -> HttpResponse:
     """Pause every environment before its next request."""
-    return _apply_control_action(request, pk, commands.pause)
+    return apply_control_action(request, _get_group_or_404(request, pk), commands.pause)
 
 
 @require_POST
 def create_resumption(request: Request, pk: UUID) -> HttpResponse:
     """Resume a multi-environment rollback."""
-    response = _apply_control_action(request, pk, commands.resume)
+    response = apply_control_action(request, _get_group_or_404(request, pk), commands.resume)
     # An environment that was paused for a long time stays paused until it is approved again.
     still_paused = RollbackGroup.objects.filter(pk=pk, members__pause_requested=True, members__finished_at=None)
     if still_paused.exists():
@@ -85,20 +62,15 @@ def create_resumption(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_continuation(request: Request, pk: UUID, position: int) -> HttpResponse:
     """Start the next stage although the stage at `position` has not succeeded."""
-    return _apply_control_action(request, pk, partial(commands.continue_after_failure, stage=position))
+    return apply_control_action(
+        request, _get_group_or_404(request, pk), partial(commands.continue_after_failure, stage=position)
+    )
 
 
 @require_POST
 def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
     """Cancel every environment that has not ended."""
-    return _apply_control_action(request, pk, commands.cancel)
-
-
-def _apply_control_action(request: Request, pk: UUID, action: Callable[..., RollbackGroup]) -> HttpResponse:
-    group = _get_group_or_404(request, pk)
-    reason = ReasonForm(request.POST).get_reason()
-    action(group, by=request.person, reason=reason)
-    return redirect(get_return_url(request, group))
+    return apply_control_action(request, _get_group_or_404(request, pk), commands.cancel)
 
 
 def _render_with_error(request: Request, pk: UUID, message: str, field: str = "", status: int = 422) -> HttpResponse:

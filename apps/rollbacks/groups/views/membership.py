@@ -66,7 +66,7 @@ def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
 
     succeeded = [member for member in status.members if member.state == RollbackState.SUCCEEDED]
     outcomes = {
-        "Already rolled back, and staying so": len(succeeded),
+        "Finished, and not undone": len(succeeded),
         "Started, and stopping after any request in flight": len(status.started),
         "Not started, and staying unchanged": len(status.waiting),
     }

@@ -25,7 +25,7 @@ from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
 from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
 from apps.rollbacks.groups.views.viewer_context import build_viewer_context
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.views.panel import PanelOptions
+from apps.rollbacks.views.panel import PanelOptions, get_return_url, read_submitted_ballot
 from apps.timeline.live import stream
 
 
@@ -53,12 +53,7 @@ def group_controls(request: Request, pk: UUID) -> HttpResponse:
     The request includes the hash of the displayed plans. If they have changed since, voting is disabled.
     """
     progress = get_progress_or_404(request, pk)
-    options = PanelOptions(
-        return_url=get_return_url(request, progress.group),
-        viewed_hash=request.GET.get("plan_hash") or progress.group.plan_hash,
-        is_embedded="embedded" in request.GET,
-        is_expanded="expanded" in request.GET,
-    )
+    options = PanelOptions.from_query(request, progress.group)
     return render(request, "rollbacks/groups/_viewer_partials.html", build_panel_context(request, progress, options))
 
 
@@ -85,21 +80,6 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         "submitted": read_submitted_ballot(request, group, request.POST),
     }
     return render(request, "rollbacks/groups/detail.html", context, status=status)
-
-
-def get_return_url(request: Request, group: RollbackGroup) -> str:
-    """Return the local page that a form was submitted from, or else the group's page."""
-    return get_next_url(request, default=group.get_absolute_url())
-
-
-def read_submitted_ballot(request: Request, group: RollbackGroup, data: QueryDict | None = None) -> Ballot:
-    """Return the approval form's values from `data`, or from a submission that reauthentication interrupted."""
-    data = data or pop_pending_form(request, reverse("rollbacks:create_group_approval", args=[group.pk]))
-    ballot = read_submitted_vote(data)
-    if data and data.get("plan_hash") == group.plan_hash:
-        return ballot
-    # Accepted risks and the typed confirmation apply only to the plans that the user reviewed.
-    return replace(ballot, accepts=[], confirm="")
 
 
 def get_progress_or_404(request: Request, pk: UUID) -> GroupProgress:

@@ -14,49 +14,44 @@ from apps.accounts.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.deployments.live_sources import SOURCE_REGISTRATION
-from apps.deployments.models import Environment
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
-from apps.rollbacks.changes import Outcome, get_step_change, has_run
+from apps.rollbacks.changes import has_run
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
 from apps.rollbacks.models import FollowUpStage, Rollback, Step
+from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
-from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.shared_freezes import FrozenStep, list_frozen_steps
 from apps.rollbacks.planning.title import format_environments
+from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState
 
 MEMBER_RELATIONS = (
     "approval_request__requester", "environment__service", "environment__live", "environment__freeze_switch",
-    "service", "target", "previous", "plan", "revision__playbook",
+    "service", "target", "previous", "plan", "revision__playbook", "organisation",
 )  # fmt: skip
 MAX_NAMED_MEMBERS = 3
+UNCERTAIN_OUTCOMES = frozenset(
+    {EffectOutcome.IN_PROGRESS, EffectOutcome.PARTIAL, EffectOutcome.UNKNOWN, EffectOutcome.UNVERIFIED}
+)
 ADVANCING_STATES = frozenset({RollbackState.AWAITING_APPROVAL, RollbackState.QUEUED, RollbackState.RUNNING})
 
 
 @dataclass(frozen=True)
-class MemberProgress:
-    """One environment of a group. The run's steps, attempts and follow-up stages are prefetched."""
+class MemberProgress(LoadedRun):
+    """One environment of a group. The run's follow-up stages are prefetched."""
 
-    run: Rollback
     group: RollbackGroup
     health: Health
     visibility: Visibility  # the viewer's
 
     @property
-    def environment(self) -> Environment:
-        return self.run.environment
-
-    @cached_property
-    def plan(self) -> PlanDocument:
-        return load_plan(self.run)
-
-    @cached_property
-    def steps(self) -> list[Step]:
-        return list(self.run.steps.all())
+    def run(self) -> Rollback:
+        return self.rollback
 
     @property
     def has_started(self) -> bool:
@@ -72,11 +67,6 @@ class MemberProgress:
     @property
     def step_awaiting_approval(self) -> Step | None:
         return None if self.run.state in FINAL_STATES else find_step_awaiting_approval(self.steps)
-
-    @property
-    def is_stale(self) -> bool:
-        """Whether its plan can no longer be approved, because the environment has changed."""
-        return self.run.state == RollbackState.AWAITING_APPROVAL and self.run.is_stale_in(self.run.environment)
 
     @cached_property
     def failure(self) -> FailureSummary | None:
@@ -113,18 +103,8 @@ class MemberProgress:
         if was_seen_after_run:
             return True
         # The observation may predate this rollback's changes, so trust it only if they were verified.
-        return not self._has_unverified_switch()
-
-    def _has_unverified_switch(self) -> bool:
-        """Return whether a step may have switched traffic to another release without that being verified."""
-        for step, spec in zip(self.steps, self.plan["steps"], strict=True):
-            if spec.get("serves_traffic") and has_run(step):
-                effect = get_step_change(step, spec).effect
-                is_verified = effect == Outcome.CHANGED and step.is_done
-                may_have_changed = effect not in {Outcome.UNCHANGED, Outcome.UNDONE}
-                if may_have_changed and not is_verified:
-                    return True
-        return False
+        switch = self.effects.release
+        return switch is None or switch.outcome not in UNCERTAIN_OUTCOMES
 
 
 @dataclass(frozen=True)
@@ -157,7 +137,12 @@ class GroupProgress:
     def title(self) -> str:
         """The title that names the visible environments. The stored title only counts them, since everyone sees it."""
         environments = [member.run.environment for member in self.members]
-        return f"Roll back {format_environments(environments, len(self.status.members))}"
+        verb = "Roll back" if self.switches_releases else "Apply a fix to"
+        return f"{verb} {format_environments(environments, len(self.status.members))}"
+
+    @cached_property
+    def switches_releases(self) -> bool:
+        return all(get_planned_effects(run).release for run in self.status.members)
 
     @property
     def hidden_count(self) -> int:
@@ -280,7 +265,8 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
     visible_runs = [run for run in runs if visibility.includes(get_scope(run))]
     health_by_environment = get_health_by_environment([run.environment for run in visible_runs])
     visible_members = [
-        MemberProgress(run, group, health_by_environment[run.environment_id], visibility) for run in visible_runs
+        MemberProgress(run, list(run.steps.all()), group, health_by_environment[run.environment_id], visibility)
+        for run in visible_runs
     ]
     return GroupProgress(GroupStatus(group, runs), visible_members)
 
@@ -291,11 +277,12 @@ def describe_progress(progress: GroupProgress) -> str:
     status = progress.status
     total = len(status.members)
     verified = f"{progress.verified_count} of {total} environments verified."
+    participle = "rolled back" if progress.switches_releases else "changed"
     if group.state == RollbackState.AWAITING_APPROVAL:
         order = f"in {status.stage_count} stages" if status.stage_count > 1 else "in parallel"
-        return f"One approval covers {total} environments, rolled back {order}. Nothing changes until then."
+        return f"One approval covers {total} environments, {participle} {order}. Nothing changes until then."
     if group.state == RollbackState.SUCCEEDED:
-        return f"All {total} environments were rolled back and verified."
+        return f"All {total} environments were {participle} and verified."
     if group.finished_at:
         if group.current_stage == 0:  # it ended before the first stage started
             return group.reason

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -38,11 +38,10 @@ from apps.rollbacks.groups.views.proposal_form import (
     parse_ids,
     parse_rows,
 )
-from apps.rollbacks.groups.views.review import list_schema_verdicts
-from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.rollbacks.presenters import collect
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import build_summary_context
@@ -144,9 +143,7 @@ def _render_form(
         "single_url": proposal_origin.build_proposal_url(submission.environments[:1], **submission.origin_params),
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],  # the row to show expanded
         # `collect` lists each distinct item once, with the environments to which it applies.
-        "schema_verdicts": collect(previews, lambda preview: list_schema_verdicts(preview.plan)),
         "contrary_suggestions": collect(previews, _list_contrary_suggestions),
-        "code_changes": collect(previews, _list_release_changes, key=_get_code_key),
     }
     if len(previews) < len(form.selected):  # an environment without a playbook has no preview
         context["is_loss_unknown"] = True
@@ -159,21 +156,6 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
         return []
     suggestion = list_recent_changes(scope.focus_on(preview.incident, preview.environment)).suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
-
-
-def _list_release_changes(preview: ProposalPreview) -> list[ProposalPreview]:
-    if preview.source is None or preview.target is None or preview.source == preview.target:
-        return []
-    return [preview]
-
-
-def _get_code_key(preview: ProposalPreview) -> Hashable:
-    """Return a key that is equal for previews that switch between the same two commits of a service."""
-    source = preview.source
-    target = preview.target
-    assert source is not None
-    assert target is not None
-    return source.service_id, source.commit or source.pk, target.commit or target.pk
 
 
 def _get_initial_rows(request: Request, incident: Incident | None) -> Rows:

@@ -1,4 +1,4 @@
-"""What approvers review in a coordinated rollback. Whatever several members have in common is listed once."""
+"""A coordinated rollback's approvals, failures and steps. What several members have in common is listed once."""
 
 from __future__ import annotations
 
@@ -9,15 +9,10 @@ from django.db.models import prefetch_related_objects
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
-from apps.playbooks.library import get_definition
-from apps.rollbacks.commits.code_changes import replaces_release
 from apps.rollbacks.groups.views.progress import MemberProgress
-from apps.rollbacks.groups.views.shared_items import SharedItem, collect
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.next_actions import list_next_action_notes
-from apps.rollbacks.planning.plan_types import PlanDocument, SchemaVerdictSpec
-from apps.rollbacks.views.run_page import FINDING_MARKS
+from apps.rollbacks.presenters import SharedItem, collect
 
 
 def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
@@ -28,16 +23,6 @@ def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem
     return [
         SharedItem(build_card(section.value), section.members, section.applies_to_all) for section in shared_requests
     ]
-
-
-def list_code_changes(members: Sequence[MemberProgress]) -> list[SharedItem[Rollback]]:
-    """Group the rollbacks that switch between the same two commits, omitting those that keep the same release."""
-
-    def list_run_if_release_changes(member: MemberProgress) -> list[Rollback]:
-        run = member.run
-        return [run] if run.previous and replaces_release(run) else []
-
-    return collect(members, list_values=list_run_if_release_changes, key=_get_code_key)
 
 
 def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberProgress]]:
@@ -52,23 +37,6 @@ def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberPr
     return [SharedItem(failure.value, failure.members, applies_to_all=False) for failure in failures]
 
 
-def build_review(
-    members: Sequence[MemberProgress], role_labels: Mapping[str, str]
-) -> dict[str, Sequence[SharedItem[object]]]:
-    """Return the members' data loss, risks, findings, irreversible steps, schema verdicts, precautions and plans."""
-    findings = collect(members, _list_findings)
-    return {
-        "losses": collect(members, lambda member: member.plan["losses"]),
-        "risks": collect(members, lambda member: member.plan.get("risks", [])),
-        "warnings": [finding for finding in findings if finding.value["mark"] != "ok"],
-        "passed_checks": [finding for finding in findings if finding.value["mark"] == "ok"],
-        "destructive_previews": collect(members, lambda member: formatting.list_destructive_previews(member.plan)),
-        "schema_verdicts": collect(members, lambda member: list_schema_verdicts(member.plan)),
-        "precautions": collect(members, _list_precautions),
-        "plans": collect(members, lambda member: [_build_plan(member, role_labels)]),
-    }
-
-
 def _get_approval_key(approval_request: ApprovalRequest) -> Hashable:
     """Return a key that is equal for requests with the same state, required approvers and decisions."""
     return (
@@ -79,33 +47,7 @@ def _get_approval_key(approval_request: ApprovalRequest) -> Hashable:
     )
 
 
-def _get_code_key(run: Rollback) -> Hashable:
-    assert run.previous is not None
-    return run.service_id, run.previous.commit or run.previous_id, run.target.commit or run.target_id
-
-
-def _list_findings(member: MemberProgress) -> list[dict[str, str]]:
-    return [
-        {"mark": FINDING_MARKS.get(finding["level"], "unknown"), "text": finding["text"]}
-        for finding in member.run.plan.findings
-    ]
-
-
-def list_schema_verdicts(plan: PlanDocument | None) -> list[SchemaVerdictSpec]:
-    """Return the plan's database compatibility assessment as a list, which is empty if the schema has not changed."""
-    verdict = schema_compatibility.get_plan_verdict(plan) if plan else None
-    if not verdict:
-        return []
-    has_schema_changes = verdict["migrations"] or verdict.get("changes")
-    return [verdict] if has_schema_changes else []
-
-
-def _list_precautions(member: MemberProgress) -> list[Sequence[str]]:
-    precautions = get_definition(member.run.revision).safeguards
-    return [precautions] if precautions else []
-
-
-def _build_plan(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
+def build_plan_context(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
     """Return the display context of one environment's rollback plan."""
     run = member.run
     plan = member.plan

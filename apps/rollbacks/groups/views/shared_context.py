@@ -20,8 +20,8 @@ from apps.incidents.streams import get_audience_visibility
 from apps.rollbacks.data_loss import LossStatus, list_loss_statuses
 from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
-from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.presenters import PlanReview, collect
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
@@ -40,12 +40,9 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
     requests = [member.run.approval_request for member in members]
     open_requests = [request for request in requests if request.state == ApprovalState.OPEN]
-    shows_plan_review = not group.approved_at
-    role_labels: dict[str, str] = {}
-    if shows_plan_review:
-        # The review needs the display names of roles, which every approval card has already loaded.
-        approval_card = approval_sections[0].value
-        role_labels = approval_card["names"]
+    plan_review = PlanReview(members)
+    role_labels = approval_sections[0].value["names"]  # every approval card has loaded them
+    unapproved_members = () if group.approved_at else members
     return {
         "group": group,
         "incident_url": get_label(group.incident, visibility).url,
@@ -60,10 +57,11 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "most_urgent_request": min(open_requests, key=lambda request: request.current_deadline, default=None),
         # Warn approvers of approval controls that were recently weakened.
         "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
-        "review": review.build_review(members, role_labels=role_labels) if shows_plan_review else None,
-        "code_changes": review.list_code_changes(members),
-        "losses": [loss.text for loss in collect(members, lambda member: member.plan["losses"])],
-        "risks": [risk.text for risk in collect(members, lambda member: member.plan.get("risks", []))],
+        "review": None if group.approved_at else plan_review,
+        "plans": collect(unapproved_members, lambda member: [review.build_plan_context(member, role_labels)]),
+        "code_changes": plan_review.code_changes,
+        "losses": [loss.text for loss in plan_review.losses],
+        "risks": [risk.text for risk in plan_review.risks],
         "incurred_losses": _list_incurred_losses(members),
     }
 

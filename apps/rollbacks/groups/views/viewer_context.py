@@ -17,23 +17,22 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import joint_votes, self_approval
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
-from apps.approvals.views.forms import read_submitted_vote
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
-from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposal
+from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposal, has_reached_target
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
-from apps.rollbacks.groups.views.shared_items import collect
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
+from apps.rollbacks.presenters import collect
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.views.panel import DECISION_STATES, PanelOptions
+from apps.rollbacks.views.panel import PanelOptions
 
 
 def build_viewer_context(request: Request, progress: GroupProgress, options: PanelOptions) -> dict[str, object]:
@@ -46,12 +45,8 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
     is_outdated = options.viewed_hash != group.plan_hash
     can_vote = ballot.get("can_vote") and not is_outdated
     return {
-        "panel": options,
-        "return_url": options.return_url,
-        "id_prefix": f"{group.reference}-{group.plan_hash[:8]}",  # so that a new plan starts with unchecked boxes
-        "cancel_id": f"cancel-{group.reference}" if options.is_embedded else "cancel",
+        **options.build_context(group),
         "continue_id": f"continue-{group.reference}-{group.current_stage}",
-        "is_in_progress": group.state not in DECISION_STATES,
         "is_outdated": is_outdated,
         "can_approve": can_vote and worker_count and not progress.is_stale,
         "can_reject": can_vote and ballot["can_reject"],
@@ -63,7 +58,6 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
         "cancel_dialog": build_cancel_dialog(progress.status),
         "choices": _build_choices(person, progress) if group.state == RollbackState.NEEDS_OPERATOR else None,
         "propose_again": find_proposal_for_remaining(person, progress),
-        "submitted": read_submitted_vote(None),  # an empty form, because there is no submission to redisplay
     }
 
 
@@ -91,18 +85,8 @@ def list_remaining(progress: GroupProgress) -> list[MemberProgress]:
     return [
         member
         for member in progress.members
-        if member.run.state in REPROPOSABLE_STATES and not _has_reached_target(member)
+        if member.run.state in REPROPOSABLE_STATES and not has_reached_target(member.run)
     ]
-
-
-def _has_reached_target(member: MemberProgress) -> bool:
-    """Return True if the member's run was meant to change the release, and its target is now the current one."""
-    run = member.run
-    if run.target_id == run.previous_id:
-        return False
-    # This is the live release or, if another one is being rolled out over it, that one.
-    current_release = run.environment.rollback_source(run.target)
-    return current_release == run.target
 
 
 def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object]:
