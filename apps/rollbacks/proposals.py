@@ -113,11 +113,7 @@ def prepare(
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
         recent_changes = list_recent_changes(scope.focus_on(incident, environment))
-        previous = proposal_input.previous
-        keeps_release = parse_plan(draft.canonical).get("keeps_release")
-        suggestion = recent_changes.as_finding(
-            previous if previous and keeps_release else proposal_input.target, previous
-        )
+        suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
         draft = replace(draft, findings=findings)
@@ -191,8 +187,7 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     step_blocker = blockers.step  # each blocker is an explanation, or "" if there are enough approvers
     awaits_review = draft.policy_decision.awaits_review
     start_blocker = "" if break_glass_allowed or awaits_review else blockers.start
-    reason = step_blocker or start_blocker
-    if reason:
+    if reason := step_blocker or start_blocker:
         if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
             reason = f"{reason} {draft.policy_decision.explanation}"
         raise ApplicationError(

@@ -132,7 +132,7 @@ class PlanOutline:
     omitted: Sequence[OmittedStep]
     schema_verdict: SchemaVerdict
     reverted: RevertedChanges
-    omits_switch: bool = False  # conditions omit the playbook's release switch, so the target plays no part
+    effective_target: Deployment  # the live release if conditions omit the playbook's release switch
     skipped_checks: list[OmittedStep] = field(default_factory=list)  # omitted because they need a public URL
 
 
@@ -151,6 +151,7 @@ class PlanDraft:
     findings: Sequence[Finding]
     observations: StepObservations
     effects: Effects
+    effective_target: Deployment  # see `PlanOutline`
 
     @property
     def risks(self) -> list[str]:
@@ -209,16 +210,33 @@ def build_draft(
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
     if definition.kind == "rollback" and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
-    if outline.omitted:
-        document["left_out"] = applicable_steps.serialize_omitted(outline.omitted)
-    if stage_specs := plan_stages(environment, definition.verification, placeholder_values):
-        document["verification"] = stage_specs
-    if definition.if_it_fails:
-        document["if_it_fails"] = definition.if_it_fails
+    _add_playbook_sections(document, environment, outline, placeholder_values)
     effects = derive_effects(document, zone)
     canonical = to_canonical_json(document)
     observations = group_observations(provider_reads)
-    return PlanDraft(canonical, policy_decision, losses, confirmation_text, steps, findings, observations, effects)
+    return PlanDraft(
+        canonical,
+        policy_decision,
+        losses,
+        confirmation_text,
+        steps,
+        findings,
+        observations,
+        effects,
+        outline.effective_target,
+    )
+
+
+def _add_playbook_sections(
+    document: PlanDocument, environment: Environment, outline: PlanOutline, values: Mapping[str, object]
+) -> None:
+    """Add the omitted steps, the follow-up checks and the fallback playbook to the plan, each only if it has any."""
+    if outline.omitted:
+        document["left_out"] = applicable_steps.serialize_omitted(outline.omitted)
+    if stage_specs := plan_stages(environment, outline.definition.verification, values):
+        document["verification"] = stage_specs
+    if outline.definition.if_it_fails:
+        document["if_it_fails"] = outline.definition.if_it_fails
 
 
 def _list_schema_findings(proposal_input: ProposalInput, outline: PlanOutline, steps: list[StepSpec]) -> list[Finding]:

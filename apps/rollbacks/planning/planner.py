@@ -123,7 +123,7 @@ def select_steps(proposal_input: ProposalInput) -> PlanOutline:
     environment = proposal_input.environment
     previous = proposal_input.previous
     target = proposal_input.target if proposal_input.has_target else None
-    verdict = empty_verdict = SchemaVerdict(proposal_input.target.version)
+    verdict = SchemaVerdict(proposal_input.target.version)
     migrations = None  # without a rollback target, conditions test the migrations of the live release
     if target and playbook.kind == "rollback":
         verdict = assess_target(target, previous)
@@ -146,8 +146,9 @@ def select_steps(proposal_input: ProposalInput) -> PlanOutline:
         and not switches_release(definition, environment)
     )
     if omits_switch:  # the live release stays, so nothing is reverted and the target's schema does not matter
-        return PlanOutline(definition, omitted, empty_verdict, RevertedChanges(), omits_switch=True)
-    return PlanOutline(definition, omitted, verdict, reverted)
+        verdict = SchemaVerdict(verdict.target, is_target_live=True)
+        return PlanOutline(definition, omitted, verdict, RevertedChanges(), previous or proposal_input.target)
+    return PlanOutline(definition, omitted, verdict, reverted, proposal_input.target)
 
 
 def _build_outline(result: PlanResult, proposal_input: ProposalInput) -> PlanOutline:
@@ -231,7 +232,7 @@ def _check_target(result: PlanResult, proposal_input: ProposalInput, outline: Pl
     """Return the findings about the target release. Raises if a proposal's target is no longer available."""
     environment = proposal_input.environment
     previous = proposal_input.previous
-    target = previous if previous and outline.omits_switch else proposal_input.target
+    target = outline.effective_target
     kind = str(proposal_input.definition.kind)
     if not proposal_input.is_dry_run:
         require_available_target(environment, target, kind, result.steps, proposal_input.reason)

@@ -113,7 +113,7 @@ def _render_changes(
 
 def _find_viewed_plan(run: Rollback, viewed_hash: str) -> Plan | None:
     """Return the run's plan with this hash, or its plan in the coordinated rollback that had this hash."""
-    requests = ApprovalRequest.objects.filter(joint__content_hash=viewed_hash, subject_id=str(run.pk))
+    requests = ApprovalRequest.objects.filter(joint__content_hash=viewed_hash, environment=run.environment_id)
     plans = Plan.objects.filter(organisation_id=run.organisation_id)
     return plans.filter(Q(hash=viewed_hash) | Q(hash__in=requests.values("content_hash"))).first()
 

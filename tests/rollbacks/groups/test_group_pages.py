@@ -24,7 +24,7 @@ from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
-from tests.rollbacks.fleet import get_member
+from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
 
 NEW_URL = "/rollbacks/groups/new/"
 LOSSY_PLAYBOOK = """
@@ -182,10 +182,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
 
 
 def test_group_without_a_release_switch_shows_its_effects_instead_of_a_target(fleet):
-    content = "version: 1\nslug: drain\nname: Drain\nsteps:\n  - {name: Drain the queue, manual: Drain it.}\n"
-    revision = playbooks.publish(
-        playbooks.create_draft(fleet.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="For the test"
-    )
+    revision = fleet.publish("drain", BOTH_APPROVERS, "{name: Drain the queue, manual: Drain it.}")
     group = fleet.propose([MemberRequest(environment, revision) for environment in (fleet.eu, fleet.us)])
     response = get_page(sign_in(fleet.ava), group.get_absolute_url())
     assert (response.context["progress"].title, response.context["code_changes"]) == (
