@@ -48,6 +48,7 @@ def test_manual_restore_is_progress_and_prompts_until_a_person_posts(scenario, b
     scenario.cleo = PersonFactory(organisation=scenario.organisation, roles=["security-specialist"])
     run = scenario.approve(scenario.propose(PLAYBOOK))
     assert draft_data_loss_update(incident) == ""
+    consume_events()
     incident.refresh_from_db()
     assert incident.next_update_at - run.proposed_at <= timedelta(minutes=10, seconds=5)
     post_update(incident, by=scenario.rae, audience="stakeholder", text="We are on it.")
@@ -67,6 +68,7 @@ def test_manual_restore_is_progress_and_prompts_until_a_person_posts(scenario, b
     assert "data-resolution-preview" in browser.get(resolve_url).text
 
     incident = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
+    consume_events()
     assert incident.updates.get(phase="resolved").author is None
     post_update(incident, by=scenario.rae, audience="internal", text="Done.")
     post_update(incident, by=scenario.rae, audience="stakeholder", text=render_template(incident, TEMPLATE_NAME).text)
