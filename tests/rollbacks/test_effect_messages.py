@@ -62,7 +62,7 @@ def test_every_channel_states_the_effect(scenario: Scenario, monkeypatch, steps,
     subject, message = run_messages.format_ended_subject(run), run_messages.format_ended_message(run)
     assert message.splitlines()[0] == f"Completed: RB-1 on portal production. {result}."
     assert ("rolled back" in subject, "v2.30.4" in message) == (is_release, is_release)
-    assert ("Data loss: Recent orders" in message) == (kind == "data")
+    assert "Data loss" not in message  # no step has run, so the planned loss has not happened
 
 
 def test_approval_message_names_the_effects_that_the_title_omits(scenario: Scenario) -> None:
