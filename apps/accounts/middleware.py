@@ -241,6 +241,7 @@ def _sign_out(request: HttpRequest) -> HttpResponseBase:
 
 
 ERROR_PAGE_STATUSES = {403, 404, 409, 429}  # other statuses use the 400 template
+OUTDATED_PAGE_CODES = {"changed_meanwhile", "stale", "stale_plan"}
 
 
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
@@ -264,6 +265,7 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
         return response
     template_status = error.status if error.status in ERROR_PAGE_STATUSES else 400
     context = {**error.extra, "reason": error.message, "next_url": _get_form_page_url(request)}
+    context["is_outdated"] = error.code in OUTDATED_PAGE_CODES
     return render(request, f"errors/{template_status}.html", context, status=error.status)
 
 

@@ -80,10 +80,7 @@ def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRe
             request, "Your form input was not saved because it contains secrets. You will need to enter it again."
         )
     elif request.method == "POST":
-        form_data = request.POST.copy()
-        for name in UNSAVED_FIELDS:
-            form_data.pop(name, None)
-        request.session[PENDING_FORM_KEY] = {"path": request.path, "form": form_data.urlencode()}
+        save_pending_form(request)
     query = urlencode({"next": error.next_url})
     url = f"{reverse('account_reauthenticate')}?{query}"
     if request.headers.get("HX-Request") == "true":
@@ -161,6 +158,14 @@ def store_sso_auth_time(request: HttpRequest, auth_time: float) -> None:
 def store_sso_identification(request: HttpRequest) -> None:
     """Store that the SSO provider has just identified the user without reporting an authentication time."""
     request.session[SSO_IDENTIFIED_KEY] = {"user": str(request.user.pk), "at": time.time()}
+
+
+def save_pending_form(request: HttpRequest) -> None:
+    """Save the submitted form in the session, without its credentials, for `pop_pending_form`."""
+    form_data = request.POST.copy()
+    for name in UNSAVED_FIELDS:
+        form_data.pop(name, None)
+    request.session[PENDING_FORM_KEY] = {"path": request.path, "form": form_data.urlencode()}
 
 
 def pop_pending_form(request: HttpRequest, path: str) -> QueryDict | None:

@@ -11,11 +11,13 @@ from uuid import UUID
 from django.utils import timezone
 from django.utils.text import capfirst
 
+from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
 from apps.approvals.requests.reminders import get_reminder_times
-from apps.approvals.rules.slots import join_names, join_role_names
+from apps.approvals.requests.satisfiability import list_eligible_ids
+from apps.approvals.rules.slots import expand_slots, join_names, join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
@@ -70,6 +72,33 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     }
 
 
+def build_preview_card(unsaved_request: ApprovalRequest, blocker: str = "") -> dict[str, Any]:
+    """Return a card with the people who could approve a request, under its `rule`, before it is made."""
+    slot_roles = expand_slots(unsaved_request.rule)
+    rows = []
+    if slot_roles:
+        names_by_role = get_role_names(unsaved_request.organisation_id)
+        holders = _get_eligible_voters(unsaved_request, slot_roles)
+        for roles, person_ids in zip(slot_roles, list_eligible_ids(unsaved_request, slot_roles), strict=True):
+            names = dict(holder for role in roles for holder in holders[role] if holder.person_id in person_ids)
+            backups = Person.objects.filter(pk__in=() if names else person_ids).values_list("name", flat=True)
+            row = _build_unvoted_row(unsaved_request, roles, names_by_role, sorted(names.values()), sorted(backups))
+            rows.append({**row, "state": ""})
+    explanation = unsaved_request.rule.get("because", "")
+    return {
+        "approval_request": unsaved_request,
+        "is_preview": True,
+        "rows": rows,
+        "approval_count": 0,
+        "needed": len(rows),
+        "blocker": blocker,
+        "involved": "",
+        "slot_roles": slot_roles,
+        "rule_sentences": split_explanation(explanation.partition(": ")[2] or explanation),  # without the approvers
+        "pending_requests": [unsaved_request] if rows else [],
+    }
+
+
 # The states that badges support.
 STATE_BADGES: dict[str, str] = {ApprovalState.GRANTED: "approved", ApprovalState.VOID: "withdrawn"}
 
@@ -83,7 +112,7 @@ def _build_slot_rows(
     """Return one display row per required vote (slot): who cast it, or who still can and when they were reminded."""
     accepts_votes = approval_request.state == ApprovalState.OPEN
     pending_slots = [slot for slot in slots if accepts_votes and slot.pk not in votes_by_slot]
-    voters_by_role = _get_eligible_voters(approval_request, pending_slots)
+    voters_by_role = _get_eligible_voters(approval_request, [slot.roles for slot in pending_slots])
     reminder_times = get_reminder_times(approval_request) if pending_slots else {}
     backup_approvers_by_slot = get_names_by_slot(approval_request, pending_slots)
     rows = []
@@ -91,21 +120,26 @@ def _build_slot_rows(
         if slot.pk in votes_by_slot:
             rows.append(_build_vote_row(votes_by_slot[slot.pk], names_by_role))
             continue
-        row = _build_unvoted_row(approval_request, slot.roles, names_by_role, voters_by_role)
+        names = dict(voter for role in slot.roles for voter in voters_by_role[role])
+        backups = backup_approvers_by_slot.get(slot.pk, [])
+        row = _build_unvoted_row(approval_request, slot.roles, names_by_role, sorted(names.values()), backups)
         if slot in pending_slots:  # add the fields of the reminder button
             row["slot_position"] = slot.position
-            row["candidate_ids"] = {voter.person_id for role in slot.roles for voter in voters_by_role.get(role, [])}
+            row["candidate_ids"] = set(names)
             row["reminded"] = reminder_times.get(slot.position)
-        row.update(_build_substitute_fields(slot, backup_approvers_by_slot))
+        if names and backups and slot.substitutes_from:
+            row["substitutes"] = join_names(backups, "or")
+            row["substitutes_from"] = slot.substitutes_from
+            row["substitutes_now"] = timezone.now() >= slot.substitutes_from
         rows.append(row)
     return rows
 
 
 def _get_eligible_voters(
-    approval_request: ApprovalRequest, pending_slots: Sequence[ApproverSlot]
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]
 ) -> dict[str, list[RoleHolder]]:
-    """Map each role that the missing votes (`pending_slots`) accept to its eligible members. One query."""
-    role_slugs = {role for slot in pending_slots for role in slot.roles}
+    """Map each role that the missing votes accept to its eligible members. One query."""
+    role_slugs = {role for roles in slot_roles for role in roles}
     holders: dict[str, list[RoleHolder]] = defaultdict(list)
     if not role_slugs:
         return holders
@@ -119,11 +153,12 @@ def _build_unvoted_row(
     approval_request: ApprovalRequest,
     roles: Sequence[str],
     names_by_role: Mapping[str, str],
-    holders: Mapping[str, list[RoleHolder]],
+    holder_names: Sequence[str],
+    backup_names: Sequence[str],
 ) -> dict[str, object]:
     """Return the approval card's row for a required vote that has not been cast. `roles` may cast it.
 
-    The template shows `name` as the heading, `role` as its caption, `word` as the status and `line` as a hint.
+    The template shows `name` as the heading, `role` as its caption and `word` as the status.
     """
     role_label = join_role_names(roles, names_by_role, "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
@@ -132,26 +167,12 @@ def _build_unvoted_row(
         status_label = "Bypassed" if approval_request.break_glass_id else "No response"
         return {"state": "cannot", "name": role_label, "role": "no decision submitted", "word": status_label}
 
-    approver_names = sorted({holder.name for role in roles for holder in holders.get(role, [])})
-    if roles and not approver_names:
-        vacancy_label = "No eligible member"  # the role can still have ineligible members, such as the requester
-        return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "assign the role to a user"}
-
-    names_label = ", ".join(approver_names[:MAX_LISTED_APPROVERS])
-    if len(approver_names) > MAX_LISTED_APPROVERS:
-        names_label += f" and {len(approver_names) - MAX_LISTED_APPROVERS} more"
+    if roles and not holder_names and not backup_names:  # the role can have ineligible members, such as the requester
+        return {"state": "waiting", "name": "No eligible member", "role": role_label}
+    names_label = join_names(holder_names or backup_names, "or", limit=MAX_LISTED_APPROVERS)
+    if backup_names and not holder_names:
+        role_label = f"backup for {role_label}"
     return {"state": "waiting", "name": names_label or "Anyone but the requester", "role": role_label}
-
-
-def _build_substitute_fields(slot: ApproverSlot, substitutes_by_slot: Mapping[UUID, list[str]]) -> dict[str, object]:
-    """Return the backup approvers' names for a missing vote and when they may cast it, or {} if it has none."""
-    if slot.pk not in substitutes_by_slot or slot.substitutes_from is None:
-        return {}
-    return {
-        "substitutes": join_names(substitutes_by_slot[slot.pk], "or"),
-        "substitutes_from": slot.substitutes_from,
-        "substitutes_now": timezone.now() >= slot.substitutes_from,
-    }
 
 
 def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, object]:

@@ -26,7 +26,8 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
     are excluded.
     """
     role_slugs = {role for roles in slot_roles for role in roles}
-    if not role_slugs:
+    is_never_due = approval_request.rule.get("due_minutes", 0) is None and not approval_request.due_at
+    if not role_slugs or is_never_due:  # backup approvers step in at the due time
         return [[] for _ in slot_roles]
     baseline_entries = BaselineEntry.objects.filter(
         organisation_id=approval_request.organisation_id,

@@ -14,13 +14,14 @@ from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Person, Role
-from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS, SEE_INTERNAL
 from apps.approvals.control_changes import store_change
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import get_role_names
-from apps.approvals.request_card import MAX_LISTED_ROLES
+from apps.approvals.request_card import MAX_LISTED_ROLES, build_preview_card
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.satisfiability import list_blockers
 from apps.approvals.rules.approvers import get_approvers, list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
@@ -102,6 +103,21 @@ def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
     """Return True if publishing this content would need approval from others."""
     revision = Revision(playbook=playbook, content=content)
     return not _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by).needs_no_approval
+
+
+def preview_review(revision: Revision, *, by: Person) -> dict[str, object] | None:
+    """Return the approval card that publishing the draft would need, or None if it needs no approval."""
+    playbook = revision.playbook
+    policy_decision = _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by)
+    if policy_decision.needs_no_approval:
+        return None
+    unsaved_request = ApprovalRequest(
+        organisation_id=playbook.organisation_id,
+        requester=by,
+        rule=policy_decision.as_plan(),
+        required_permission=policy_decision.required_permission,
+    )
+    return build_preview_card(unsaved_request, list_blockers([unsaved_request], PUBLISH_PLAYBOOKS, "submit")[0])
 
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:

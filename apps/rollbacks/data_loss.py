@@ -57,7 +57,7 @@ def get_losses(run: Any) -> list[str]:
         return list(run.approval_request.losses)
     plan = parse_plan(run.loss_plan)
     if not run.loss_steps:  # every step took effect
-        return _list_planned_losses(plan)
+        return list_planned_losses(plan)
     losses = []
     for loss in list_loss_statuses(run.loss_steps, plan):
         if loss.is_confirmed:
@@ -79,9 +79,14 @@ def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
     return runs.alias(lost_data=Case(When(has_lost_data, then=True), default=False))
 
 
-def _list_planned_losses(plan: PlanDocument) -> list[str]:
+def list_planned_losses(plan: PlanDocument) -> list[str]:
     """Omit the warning that the target may not fit the schema. Approvers accept it like a loss, but nothing is lost."""
     return [loss for loss in plan["losses"] if loss != plan.get("schema_risk")]
+
+
+def list_planned_risks(plan: PlanDocument) -> list[str]:
+    """Return what approvers accept besides `list_planned_losses`: the schema warning and the steps' risks."""
+    return [risk for risk in (plan.get("schema_risk"), *plan.get("risks", ())) if risk]
 
 
 def _is_incomplete(run_field: str) -> Exists:
@@ -106,7 +111,7 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
         main_positions = set(effects)  # every step that can change something
 
     losses = []
-    for loss in _list_planned_losses(plan):
+    for loss in list_planned_losses(plan):
         causing_positions = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
         if causing_positions:  # these steps declare the loss, so any one of them completing confirms it
             is_confirmed = any(position in completed for position in causing_positions)

@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.effects import get_effects
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.effect_types import Effects
@@ -141,11 +142,11 @@ class PlanReview:
 
     @property
     def losses(self) -> list[SharedItem[str]]:
-        return self._collect(lambda plan: plan["losses"])
+        return self._collect(list_planned_losses)
 
     @property
     def risks(self) -> list[SharedItem[str]]:
-        return self._collect(lambda plan: plan.get("risks", ()))
+        return self._collect(list_planned_risks)
 
     @cached_property
     def findings(self) -> list[ReviewFinding]:

@@ -15,6 +15,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, transaction
 from django.test import Client
 
+from apps.accounts.middleware import render_error
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.ballot import Ballot
@@ -161,7 +162,7 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
     assert browser.post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 302
     assert not approval_request.votes.exists()
     page = compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
-    assert "Approve: Do it" in page
+    assert "data-approve>Approve</button>" in page
     assert "Withdrawn" in compact_html(browser.get("/approvals/"))
     # Cleo has no vote to withdraw.
     assert sign_in(team.cleo).post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 404
@@ -191,7 +192,7 @@ def test_notification_link_redirects_through_login(team: Any) -> None:
     assert (redirect.status_code, redirect["Location"]) == (302, f"/accounts/login/?next={url}")
     response = browser.post(redirect["Location"], {"login": team.ava.email, "password": PASSWORD, "next": url})
     assert (response.status_code, response["Location"]) == (302, url)
-    assert "Approve: Do it" in browser.get(url).content.decode()
+    assert "data-approve>Approve</button>" in browser.get(url).content.decode()
 
 
 def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
@@ -211,6 +212,33 @@ def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
     page = browser.get(url).content.decode()
     assert 'value="Go on"' in page
     assert " checked" in page
+
+
+def test_password_is_taken_in_the_vote_form(team: Any) -> None:
+    approval_request = team.request_approval(losses=["Ten links"])
+    browser = sign_in(team.ava)
+    expire_recent_sign_in(browser)
+    url = f"/approvals/{approval_request.pk}/"
+    assert browser.get(url).text.count('name="password"') == 2  # to approve, and to reject
+    form = {"decision": "approve", "content_hash": approval_request.content_hash, "accepts": ["Ten links"]}
+
+    page = browser.post(f"{url}votes/", {**form, "password": "not the password"}, follow=True)
+    assert page.redirect_chain == [(url, 302)]
+    assert "Your decision was not recorded." in page.text
+    assert " checked" in page.text
+    assert "not the password" not in str(dict(browser.session))
+    assert not approval_request.votes.exists()
+
+    response = browser.post(f"{url}votes/", {**form, "password": PASSWORD, "next": "https://example.org/"})
+    assert response["Location"] == url
+    assert approval_request.votes.get().person == team.ava
+
+
+@pytest.mark.parametrize(("code", "is_outdated"), [("stale_plan", True), ("nobody_else", False)])
+def test_conflict_page_blames_an_outdated_page_only_if_it_is(team: Any, code: str, is_outdated: bool) -> None:
+    request = sign_in(team.ava).get("/approvals/").wsgi_request
+    response = render_error(request, ApplicationError("Refused.", code=code))
+    assert ("This page is out of date" in response.text) == is_outdated
 
 
 def test_approvals_page_groups_pending_voted_and_other_requests(team: Any) -> None:

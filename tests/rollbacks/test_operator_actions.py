@@ -17,14 +17,13 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import diagnosis, requests
-from apps.rollbacks.interventions.options import list_operators, list_options
+from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.step_outcomes import InFlightRequest, OutcomeSummary, format_ranges, summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from tests.accounts.conftest import make_api_client, sign_in
-from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
@@ -139,12 +138,6 @@ def test_skip_needs_every_approver_group_of_the_start(scenario: Scenario, skip_r
 
     expected_slots = [*start_slots, *([role] for role in skip_roles)]
     assert sorted(expand_slots(decision.required_approvers)) == sorted(expected_slots)
-
-
-def test_operators_with_the_same_name_are_counted_separately(scenario: Scenario) -> None:
-    PersonFactory(organisation=scenario.organisation, name=scenario.rae.name, roles=["technical-lead"])
-    operators = list_operators(scenario.propose(ONLY_HOSTING))
-    assert [operator.name for operator in operators] == ["Rae", "Rae"]
 
 
 def test_duplicate_skip_request_is_rejected(scenario: Scenario, stuck_rollback: Rollback) -> None:

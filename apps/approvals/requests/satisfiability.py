@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from uuid import UUID
+from copy import copy
+from uuid import UUID, uuid4
 
 from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.people.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names, join_role_names
+from apps.approvals.rules.slots import expand_slots, join_names, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission, get_unreviewed_holdings
@@ -18,7 +19,37 @@ from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_p
 MAX_LISTED_NAMES = 3
 
 
-def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> str:
+def list_blockers(approval_requests: Sequence[ApprovalRequest], requester_permission: str, verb: str) -> list[str]:
+    """Return why each of one requester's unsaved requests could never be granted under its `rule`, or "".
+
+    If another holder of `requester_permission` could get them all granted, the remedy is to ask them to `verb` it.
+    """
+    slots_by_request = [(unsaved, expand_slots(unsaved.rule)) for unsaved in approval_requests]
+    reasons = [get_unsatisfiable_reason(unsaved, slots) if slots else "" for unsaved, slots in slots_by_request]
+    names = _list_viable_requesters(approval_requests, requester_permission) if any(reasons) else []
+    if not names:
+        return reasons
+    remedy = f"Ask {join_names(names, 'or')} to {verb} it."
+    return [get_unsatisfiable_reason(unsaved, slots, remedy) if slots else "" for unsaved, slots in slots_by_request]
+
+
+def _list_viable_requesters(approval_requests: Sequence[ApprovalRequest], permission: str) -> list[str]:
+    """Name a few other holders of `permission` whose own requests would leave enough approvers."""
+    permission_request = copy(approval_requests[0])
+    permission_request.required_permission = permission
+    names = dict(get_eligible_holdings(permission_request, roles=()).values_list("person_id", "person__name"))
+    blocked_ids: set[UUID] = set()
+    for approval_request in approval_requests:
+        open_request = copy(approval_request)
+        open_request.requester_id = uuid4()  # matches no one, so that the current requester counts as an approver
+        candidate_ids = _list_candidate_ids(open_request, expand_slots(approval_request.rule))
+        blocked_ids |= find_blocked_requesters(approval_request, candidate_ids, names)
+    return sorted(name for person_id, name in names.items() if person_id not in blocked_ids)[:MAX_LISTED_NAMES]
+
+
+def get_unsatisfiable_reason(
+    approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], remedy: str = ""
+) -> str:
     """Return why an unsaved request could never get enough approvals and who can help, or "" if it could.
 
     A slot is one required vote, and each needs a different person. `slot_roles` lists the roles that may cast each.
@@ -44,7 +75,7 @@ def get_unsatisfiable_reason(approval_request: ApprovalRequest, slot_roles: Sequ
         )
     else:
         problem = _explain_empty_slot(approval_request, roles, role_label)
-    return f"{problem} {_suggest_remedy(approval_request)}"
+    return f"{problem} {remedy or _suggest_remedy(approval_request)}"
 
 
 def list_unreviewed_approvers(approval_request: ApprovalRequest, roles: Sequence[str]) -> list[str]:
@@ -57,6 +88,11 @@ def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Se
 
     `slot_roles` lists the roles that may cast each vote. It is passed in because the request is not saved yet.
     """
+    candidate_ids = _list_candidate_ids(approval_request, slot_roles)
+    return _exclude_requester(approval_request, candidate_ids, approval_request.requester_id)
+
+
+def _list_candidate_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
     role_assignments = get_eligible_holdings(approval_request, roles=())  # of all roles that may vote
     holders = list(role_assignments.values_list("role__slug", "person_id"))
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles)
@@ -65,7 +101,7 @@ def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Se
         accepts_any_role = not roles
         holder_ids = [person_id for role, person_id in holders if accepts_any_role or role in roles]
         eligible_ids.append([*holder_ids, *substitute_ids])
-    return _exclude_requester(approval_request, eligible_ids, approval_request.requester_id)
+    return eligible_ids
 
 
 def find_blocked_requesters(

@@ -9,15 +9,17 @@ from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
+from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
+from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in, save_pending_form
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
 from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
 from apps.accounts.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
@@ -87,7 +89,7 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
 
 
 def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, object]:
-    """Return the context of `approvals/_decision_card.html`, restoring input saved before a reauthentication."""
+    """Return the context of `approvals/_decision_card.html`, with the input of a vote that was not recorded."""
     permission = permissions.may_vote(request.person, approval_request, now=database_now())
     permission = permission and may_review(request.person, approval_request)
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
@@ -95,31 +97,37 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
     # A control change weakens a safeguard, such as a role or a rule, and so needs a second person's approval.
     is_control_change = approval_request.kind == control_changes.REQUEST_KIND
     is_requester = approval_request.requester_id == request.person.pk
+    pending_form = pop_pending_form(request, vote_url)
     return {
         "approval_request": approval_request,
         "approval_card": build_card(approval_request),
         "facts": lifecycle.get_facts(approval_request),
         "permission": permission,
         "own_vote": own_vote,
-        "has_recent_sign_in": has_recent_sign_in(request),
         "may_withdraw_request": is_control_change and is_requester,
-        "submitted": read_submitted_vote(pop_pending_form(request, vote_url)),
+        "submitted": read_submitted_vote(pending_form),
+        "is_expanded": pending_form is not None,
+        "return_url": request.path,
         "id_prefix": "vote",
         "can_approve": bool(permission),
         "can_reject": bool(permission),
     }
 
 
+@sensitive_post_parameters("password")
 @require_POST
 def create_vote(request: Request, pk: UUID) -> HttpResponse:
-    """Vote on the content that was displayed."""
+    """Vote on the content that was displayed, and return to its page. After invalid input, the form is refilled."""
     approval_request = get_approval_request(request, pk)
-    page_url = reverse("approvals:detail", args=[approval_request.pk])
-    require_recent_sign_in(request, next_url=page_url)
+    page_url = get_next_url(request, default=reverse("approvals:detail", args=[approval_request.pk]))
     try:
+        if password_error := verify_inline_password(request):
+            raise InvalidInputError(password_error)
+        require_recent_sign_in(request, next_url=page_url)
         lifecycle.cast_vote(approval_request, VoteForm(request.POST).to_ballot(), by=request.person)
     except InvalidInputError as error:
-        messages.error(request, error.message)
+        messages.error(request, f"{error.message} Your decision was not recorded.")
+        save_pending_form(request)
     return redirect(page_url)
 
 

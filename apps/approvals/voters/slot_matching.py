@@ -6,7 +6,9 @@ from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 from uuid import UUID
 
-from apps.accounts.models import Person, RoleAssignment
+from django.db.models import Q
+
+from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
@@ -22,15 +24,13 @@ class SlotCost(NamedTuple):
 
 
 def require_other_approver(organisation_id: UUID, requirement: ApprovalRequirement, *, by: Person, advice: str) -> None:
-    """Raise ApplicationError unless a person other than `by` holds a role listed in `requirement`.
+    """Raise ApplicationError unless a person other than `by` holds or backs up a role listed in `requirement`.
 
     Also raises if `requirement` lists no roles. `advice` is appended to the error message.
     """
     required_roles = {role for roles in expand_slots(requirement) for role in roles}
-    holdings = RoleAssignment.objects.filter(
-        organisation_id=organisation_id, role__slug__in=required_roles, person__active=True
-    )
-    if not holdings.exclude(person=by).exists():
+    has_role = Q(roles__slug__in=required_roles) | Q(substitutes_for__role__slug__in=required_roles)
+    if not Person.objects.filter(has_role, organisation_id=organisation_id, active=True).exclude(pk=by.pk).exists():
         raise ApplicationError(f"No other user can approve this request: {advice}", code="nobody_else")
 
 

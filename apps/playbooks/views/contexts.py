@@ -12,10 +12,12 @@ from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.rules.slots import format_approvers
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
 from apps.playbooks import library, permissions, upkeep
-from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.definition.playbook import SEVERITIES, Definition
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.forms import DraftForm, PublicationForm
 from apps.playbooks.editor.message_preview import list_placeholders
@@ -26,15 +28,17 @@ from apps.playbooks.file_format.difference import Difference, diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.review import (
-    OpenReview,
     describe_weakening,
     find_reviewed_revision,
     list_open_reviews,
     needs_review,
+    preview_review,
 )
 from apps.playbooks.views import message_previews, presenters, publishing
 from apps.playbooks.views.presenters import FindingRow
+from apps.playbooks.views.run_approvers import predict_policies
 
+LISTED_SEVERITY = "P1"  # also the default of a dry run
 LIVE_PREVIEW_ATTRS = {
     "hx-trigger": "input changed delay:400ms",
     "hx-target": "#preview",
@@ -47,30 +51,27 @@ def build_list_context(playbooks: ListPage, person: Person) -> dict[str, object]
     drafts = library.find_latest_drafts(playbooks)
     role_labels = get_role_names(person.organisation_id)
     reviews = {review.revision.playbook_id: review for review in list_open_reviews(list(playbooks))}
+    revisions = {
+        playbook.pk: revision for playbook in playbooks if (revision := playbook.published or drafts.get(playbook.pk))
+    }
+    policies = predict_policies(person, [(revision, LISTED_SEVERITY) for revision in revisions.values()])
+    approvers = {pk: _format_policy(policy, role_labels) for pk, policy in zip(revisions, policies, strict=True)}
     rows = [
-        _build_list_row(playbook, drafts.get(playbook.pk), reviews.get(playbook.pk), role_labels)
+        {
+            "playbook": playbook,
+            "draft": drafts.get(playbook.pk),
+            "review": reviews.get(playbook.pk),
+            "definition": library.get_definition(revisions[playbook.pk]) if playbook.pk in revisions else None,
+            "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
+            "approvers": approvers.get(playbook.pk, ""),
+        }
         for playbook in playbooks
     ]
     return {"playbooks": playbooks.with_rows(rows), "may_edit": permissions.may_edit(person)}
 
 
-def _build_list_row(
-    playbook: Playbook, draft: Revision | None, review: OpenReview | None, role_labels: dict[str, str]
-) -> dict[str, object]:
-    revision = playbook.published or draft
-    definition = library.get_definition(revision) if revision else None
-    approvers = ""
-    if definition:
-        default_rule = presenters.build_approval_rows(definition, role_labels)[0]
-        approvers = default_rule.approvers
-    return {
-        "playbook": playbook,
-        "draft": draft,
-        "review": review,
-        "definition": definition,
-        "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
-        "approvers": approvers,
-    }
+def _format_policy(policy: PolicyDecision, role_labels: dict[str, str]) -> str:
+    return format_approvers(policy.required_approvers, role_labels) or "No approval required"
 
 
 def build_detail_context(playbook: Playbook, draft: Revision | None, person: Person) -> dict[str, object]:
@@ -89,7 +90,7 @@ def build_detail_context(playbook: Playbook, draft: Revision | None, person: Per
         "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
     }
     if revision:
-        context |= _build_definition_context(playbook, revision)
+        context |= _build_definition_context(playbook, revision, person)
     return context
 
 
@@ -111,11 +112,11 @@ def build_revision_context(
         "may_publish": permissions.may_publish(person),
         "is_live": playbook.published_id == revision.pk,
         "is_latest_draft": is_draft and revision == library.find_latest_draft(playbook),
-        "needs_review": is_draft and needs_review(revision.content, playbook, by=person),
+        "review_card": preview_review(revision, by=person) if is_draft else None,
         "weakening": describe_weakening(revision, playbook) if is_draft else "",  # of the approval requirements
         "unsaved_tabs": publishing.list_unsaved_tabs(revision, person) if is_draft else [],
         **publishing.build_review_context(revision),
-        **_build_definition_context(playbook, revision),
+        **_build_definition_context(playbook, revision, person),
     }
 
 
@@ -291,15 +292,19 @@ def _list_input_errors(form: BaseForm | None, error: ApplicationError | None) ->
     return rows
 
 
-def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[str, object]:
+def _build_definition_context(playbook: Playbook, revision: Revision, person: Person) -> dict[str, object]:
     definition = library.get_definition(revision)
     role_labels = get_role_names(playbook.organisation_id)
     steps = presenters.build_step_rows(definition, role_labels, library.build_host_catalogue(playbook.organisation_id))
+    policies = predict_policies(person, [(revision, severity) for severity in SEVERITIES])
     return {
         "definition": definition,
         "steps": steps,
         "typical_seconds": sum(step.typical_seconds or 0 for step in steps),
-        "rules": presenters.build_approval_rows(definition, role_labels),
+        "rules": [
+            {"severity": policy.situation.severity, "approvers": _format_policy(policy, role_labels), "policy": policy}
+            for policy in policies
+        ],
         "triggers": [presenters.describe_trigger(trigger) for trigger in definition.triggers],
     }
 

@@ -10,7 +10,6 @@ from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_i
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import (
-    SEVERITIES,
     ActionStep,
     Approvals,
     Check,
@@ -51,15 +50,6 @@ class StepRow:
     is_conditional: bool
     finding_state: str = ""
     offers: Sequence[Replacement] = ()
-
-
-@dataclass(frozen=True)
-class ApprovalRow:
-    """An approval rule, with labels for the severities that it applies to and for its approvers."""
-
-    severities: str
-    approvers: str
-    rule: Approvals
 
 
 @dataclass(frozen=True)
@@ -196,15 +186,6 @@ def describe_check(check: Check) -> str:
         expectations.append(f"JSON fields {_format_parameter(check.json)}")
     target = check.path or check.url
     return f"{target}, expects {', '.join(expectations)} within {check.within_seconds}s"
-
-
-def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[ApprovalRow]:
-    """Return a row for the default approval rule, and one for each severity override."""
-    overrides = definition.approvals_by_severity
-    default_label = "Default" if overrides else "All severities"
-    rules = {default_label: definition.approvals}
-    rules |= {severity: overrides[severity] for severity in SEVERITIES if severity in overrides}
-    return [ApprovalRow(label, _describe_approvers(rule, role_names), rule) for label, rule in rules.items()]
 
 
 def _describe_approvers(rule: Approvals, role_names: Mapping[str, str]) -> str:

@@ -34,7 +34,9 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.releases.targets import candidates
 from apps.releases.targets.eligibility import filter_eligible
 from apps.rollbacks.advice import dry_run_issues
+from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
@@ -69,7 +71,7 @@ class DryRun:
     rows: list[dict[str, Any]] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     approvers: str = ""
-    approval_reason: str = ""
+    approval_cards: Sequence[Mapping[str, Any]] = ()  # the start, then each step that needs approval
     estimated_duration: timedelta = timedelta()
     actual_run: Rollback | None = None
     issues: list[Issue] = field(default_factory=list)
@@ -79,10 +81,6 @@ class DryRun:
     def blockers(self) -> list[Issue]:
         """The issues that would prevent the run from being proposed or completed."""
         return [issue for issue in self.issues if issue.level is IssueLevel.BLOCKER]
-
-    @property
-    def risks(self) -> Sequence[str]:
-        return self.plan.get("risks", ()) if self.plan else ()
 
     @property
     def has_unknowns(self) -> bool:
@@ -244,8 +242,10 @@ def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanR
         *dry_run_issues.iter_finding_issues(result.findings),
         *dry_run_issues.iter_environment_issues(proposal_input.definition, environment),
     ]
+    preview = replace(ProposalPreview.from_draft(proposal_input, draft), target=simulation.target)
     simulation = replace(
         simulation,
+        approval_cards=list_approval_cards(preview),
         rows=sorted(rows, key=itemgetter("position")),
         issues=dry_run_issues.sort_issues(issues),
         omitted_steps=serialize_omitted(result.omitted),
@@ -258,7 +258,6 @@ def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanR
         effects=draft.effects,
         findings=list(draft.findings),
         approvers=describe_requirement(draft.policy_decision.required_approvers, role_labels),
-        approval_reason=draft.policy_decision.explanation,
         estimated_duration=timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
     )
 

@@ -24,6 +24,7 @@ from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.rollbacks import proposals
+from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.approval_rules import predict_start_policy
@@ -68,7 +69,7 @@ class ProposalPreview:
     blocker: str = ""
 
     @classmethod
-    def from_draft(cls, proposal_input: ProposalInput, draft: PlanDraft) -> ProposalPreview:
+    def from_draft(cls, proposal_input: ProposalInput, draft: PlanDraft | None) -> ProposalPreview:
         return cls(
             incident=proposal_input.incident,
             environment=proposal_input.environment,
@@ -114,11 +115,11 @@ class ProposalPreview:
 
     @property
     def losses(self) -> Sequence[str]:
-        return self.draft.losses if self.draft else ()
+        return list_planned_losses(self.plan) if self.plan else ()
 
     @property
     def risks(self) -> Sequence[str]:
-        return self.draft.risks if self.draft else ()
+        return list_planned_risks(self.plan) if self.plan else ()
 
     @property
     def findings(self) -> list[Finding]:

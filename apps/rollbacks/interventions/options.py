@@ -3,27 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, NamedTuple
-from uuid import UUID
+from dataclasses import dataclass, replace
+from typing import Any
 
 from django.utils.text import capfirst
 
-from apps.accounts.models import Person, RoleAssignment
+from apps.accounts.models import Person
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.request_card import build_preview_card
 from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.rules.slots import describe_requirement, format_approvers, join_names
+from apps.approvals.rules.slots import describe_requirement, join_names
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
 from apps.rollbacks.interventions.new_credentials import is_only_blocker
-from apps.rollbacks.interventions.requests import evaluate_policy, retry_may_duplicate
+from apps.rollbacks.interventions.requests import evaluate_policy, preview_request, retry_may_duplicate
 from apps.rollbacks.interventions.results import is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approval_rules import (
-    TWO_OPERATORS_RULE_NAME,
-    list_operator_roles,
-)
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, find_replacement
@@ -53,9 +50,6 @@ OPTION_LABELS = {
 }
 
 
-NO_SECOND_APPROVER_MESSAGE = "No other user can approve this. Assign an operator role to a second user."
-
-
 @dataclass(frozen=True)
 class StepOption:
     """One operator option: its effect, who must approve it and, if it is disabled, why."""
@@ -63,13 +57,19 @@ class StepOption:
     name: str
     title: str
     text: str
-    who: str
+    who: str = "No approval needed"
+    request_kind: str = ""  # of the approval request that it needs, if any
+    unsaved_request: ApprovalRequest | None = None
     why_not: str = ""
     evidence: bool = False
     icon: str = "check"
     short_title: str = ""
     is_suggested: bool = False  # highlighted and preselected; never for a choice that rests on an unknown outcome
     is_immediate: bool = False  # safe to apply with one press: it needs no approval and cannot repeat an effect
+
+    @property
+    def approval_card(self) -> dict[str, Any] | None:
+        return build_preview_card(self.unsaved_request) if self.unsaved_request else None
 
     @property
     def label(self) -> str:
@@ -96,6 +96,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
         if replacement:  # accepting the new credentials takes the place of a plain retry
             choices = [choice for choice in choices if choice.name != "retry"]
             choices.insert(0, _build_credentials_option(rollback, step, person, replacement))
+    choices = [_add_approvers(choice, rollback, step, person) for choice in choices]
     choices.append(_build_cancel_option(rollback, step, denial_reason))
     return sorted(choices, key=lambda choice: bool(choice.why_not))  # only a disabled option has a `why_not`
 
@@ -150,79 +151,47 @@ def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
     return rollback.state == RollbackState.RUNNING and step.state == StepState.RUNNING and bool(step.hold_progress)
 
 
-@dataclass(frozen=True)
-class Operator:
-    """A person who may make decisions about steps, and the roles that allow it."""
-
-    name: str
-    role_names: list[str]
-
-
-def list_operators(rollback: Rollback) -> list[Operator]:
-    """Return the run's active operators, sorted by name. Three queries."""
-    role_labels = get_role_names(rollback.organisation_id)
-    assignments = RoleAssignment.objects.filter(
-        organisation_id=rollback.organisation_id, role__slug__in=list_operator_roles(rollback), person__active=True
-    )
-    rows = assignments.order_by("person__name").values_list("person_id", "person__name", "role__slug")
-    operators_by_id: dict[UUID, Operator] = {}
-    for person_id, name, role_slug in rows:
-        operator = operators_by_id.setdefault(person_id, Operator(name, []))
-        operator.role_names.append(role_labels.get(role_slug, role_slug))
-    return list(operators_by_id.values())
-
-
 def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     """Return the options for an action or check step: retry, skip or mark as done."""
     provider_name = registry.get_provider(step.provider).name if step.provider else "the URL"
-    operator_count = len(list_operators(rollback))
-    approvers = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
     return [
-        _build_retry_option(rollback, step, provider_name, operator_count, denial_reason),
+        _build_retry_option(rollback, step, provider_name, denial_reason),
         _build_skip_option(rollback, step, denial_reason),
         StepOption(
             name="adoption",
             title=f"Mark step {step.position} as done",
             text="The run continues with the next step. The audit log records this step as unverified, along with "
             "its current state.",
-            who=approvers.text,
-            why_not=denial_reason or approvers.denial_reason,
+            request_kind=ADOPT_KIND,
+            why_not=denial_reason,
             evidence=True,
         ),
     ]
 
 
-class SecondApprover(NamedTuple):
-    """Who must approve in addition to the requester, and why no one can, if that is the case."""
-
-    text: str
-    denial_reason: str = ""
-
-
-def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operator_count: int) -> SecondApprover:
-    """Describe who must approve a request about the step: those whom a policy names, or else a second operator."""
-    policy_decision = evaluate_policy(rollback, kind, step.position)
-    if policy_decision.name != TWO_OPERATORS_RULE_NAME:
-        approvers = describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
-        return SecondApprover(f"{approvers}, as required by “{policy_decision.name}”")
-    denial_reason = NO_SECOND_APPROVER_MESSAGE if operator_count < 2 else ""
-    return SecondApprover(f"You and one other operator ({operator_count} in total)", denial_reason)
+def _add_approvers(option: StepOption, rollback: Rollback, step: Step, person: Person | None) -> StepOption:
+    """Add who could approve the option's request, and disable it if `person` would not find enough approvers."""
+    if not option.request_kind:
+        return option
+    policy_decision = evaluate_policy(rollback, option.request_kind, step.position)
+    who = describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
+    if person is None or option.why_not:
+        return replace(option, who=who)
+    unsaved_request, blocker = preview_request(rollback, policy_decision, person)
+    return replace(option, who=who, why_not=blocker, unsaved_request=unsaved_request)
 
 
-def _build_retry_option(
-    rollback: Rollback, step: Step, provider_name: str, operator_count: int, denial_reason: str
-) -> StepOption:
+def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, denial_reason: str) -> StepOption:
     """Build the retry option. It needs a second approver if the change could be applied twice."""
     may_duplicate = retry_may_duplicate(rollback, step)
     text = describe_retry(rollback, step, provider_name, may_duplicate=may_duplicate)
     if may_duplicate:
-        approvers = _describe_second_approver(rollback, step, RETRY_KIND, operator_count)
         return StepOption(
             name="retry",
             title=f"Resend step {step.position} (may run twice)",
             text=text,
-            who=approvers.text,
-            why_not=denial_reason or approvers.denial_reason,
+            request_kind=RETRY_KIND,
+            why_not=denial_reason,
             icon="play",
             short_title="Resend",
         )
@@ -230,7 +199,6 @@ def _build_retry_option(
         name="retry",
         title=f"Retry step {step.position}",
         text=text,
-        who="No approval needed",
         why_not=denial_reason,
         icon="play",
         is_suggested=True,
@@ -276,8 +244,6 @@ RETRY_SAFETY_MESSAGES = {
 
 
 def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
-    policy_decision = evaluate_policy(rollback, SKIP_KIND, step.position)
-    approvers_text = format_approvers(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
     toggle_name = get_required_cleanup(rollback, step)  # a temporary setting that this step must turn off
     if toggle_name and not denial_reason:
         denial_reason = (
@@ -289,7 +255,7 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
         title=f"Skip step {step.position}",
         text=f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
         "approvals again.",
-        who="One other operator" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
+        request_kind=SKIP_KIND,
         why_not=denial_reason,
         icon="arrow-right",
     )
@@ -301,7 +267,6 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
             name="adoption",
             title=f"Mark step {step.position} as done",
             text="The run continues with the next step.",
-            who="No approval needed",
             why_not=denial_reason,
             evidence=True,
             is_suggested=True,
@@ -330,7 +295,6 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             name="retry",
             title=title,
             text=text,
-            who="No approval needed",
             why_not=denial_reason,
             icon="play",
             short_title=label,
@@ -362,7 +326,6 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             name="retry",
             title=f"Request approval for step {step.position} again",
             text="Creates a new approval request. The step does not run until it is approved.",
-            who="No approval needed",
             why_not=denial_reason,
             icon="users",
             short_title="Request again",
@@ -372,7 +335,6 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             name="compensation",
             title="Undo completed steps",
             text=undo_text,
-            who="No approval needed",
             why_not=undo_denial_reason,
             icon="rotate-ccw",
         ),
@@ -396,7 +358,6 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
         name="cancellation",
         title="Cancel rollback",
         text=f"{capfirst(consequences)} Follow-up checks will not run.",
-        who="No approval needed",
         why_not=denial_reason,
         icon="ban",
     )

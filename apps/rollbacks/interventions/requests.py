@@ -7,23 +7,29 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from http import HTTPStatus
+from typing import NamedTuple
 
 from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import OPERATE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle
+from apps.approvals.requests import lifecycle, satisfiability
 from apps.approvals.rules.evaluation import PolicyDecision
-from apps.approvals.voters.slot_matching import require_other_approver
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.rollbacks import causes, events, paused_runs, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
 from apps.rollbacks.interventions.results import RequestDetails, require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approval_rules import evaluate_for_run, get_second_operator_rule, get_start_rule
+from apps.rollbacks.planning.approval_rules import (
+    build_requests_for_terms,
+    evaluate_for_run,
+    get_second_operator_rule,
+    get_start_rule,
+)
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title
@@ -41,7 +47,6 @@ from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from apps.rollbacks.transitions import record_run_event, transition_step
 from rollback_portal.sdk.contract import IdempotencyClass
 
-SECOND_APPROVER_HINT = "assign an operator role to a second user."
 MAX_RULE_REASON_LENGTH = 300
 TITLE_BY_KIND = {
     RETRY_KIND: "Resend step {position}: {name}",
@@ -117,6 +122,19 @@ def evaluate_policy(rollback: Rollback, kind: str, position: int) -> PolicyDecis
     if kind == SKIP_KIND:
         return evaluate_for_run(rollback, kind, get_start_rule(rollback))
     return evaluate_for_run(rollback, kind, get_second_operator_rule(rollback), position)
+
+
+class RequestPreview(NamedTuple):
+    unsaved_request: ApprovalRequest
+    blocker: str  # why it would be refused, or ""
+
+
+def preview_request(rollback: Rollback, policy_decision: PolicyDecision, requester: Person) -> RequestPreview:
+    """Check that enough other users could approve an operator's request about a step."""
+    (unsaved_request,) = build_requests_for_terms(rollback.environment, requester, [policy_decision.as_plan()])
+    if policy_decision.needs_no_approval:  # an operator never takes these actions alone
+        return RequestPreview(unsaved_request, "No role can approve this request. Assign an operator role to a user.")
+    return RequestPreview(unsaved_request, satisfiability.list_blockers([unsaved_request], OPERATE, "request")[0])
 
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
@@ -214,9 +232,8 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
             approval=str(existing_request.pk),
             state=rollback.state,
         )
-    require_other_approver(
-        rollback.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_APPROVER_HINT
-    )
+    if blocker := preview_request(rollback, policy_decision, by).blocker:
+        raise ApplicationError(blocker, code="nobody_else")
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
     title = TITLE_BY_KIND[kind].format(position=step.position, name=step.name)
     approval_request = lifecycle.request_approval(

@@ -10,13 +10,19 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import APPROVE, OPERATE
+from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import lifecycle, satisfiability
-from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
+from apps.approvals.rules.evaluation import (
+    ApprovalTerms,
+    PolicyDecision,
+    SubjectPolicy,
+    evaluate_situation,
+    evaluate_situations,
+)
 from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
 from apps.approvals.rules.precedence import satisfies
 from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
@@ -300,6 +306,21 @@ def build_unsaved_request(environment: Environment, requester: Person, permissio
     )
 
 
+def build_requests_for_terms(
+    environment: Environment, requester: Person, terms: Sequence[ApprovalTerms]
+) -> list[ApprovalRequest]:
+    """Return an unsaved approval request under each of `terms`."""
+    approval_requests = [build_unsaved_request(environment, requester, rule.get("right", APPROVE)) for rule in terms]
+    for approval_request, rule in zip(approval_requests, terms, strict=True):
+        approval_request.rule = rule
+    return approval_requests
+
+
+def get_step_terms(steps: Sequence[StepSpec]) -> dict[str, ApprovalTerms]:
+    """Return the terms of the planned steps that need approval, by the step's label."""
+    return {f"Step {spec['position']} ({spec['name']})": spec["approvals"] for spec in steps if spec.get("approvals")}
+
+
 class ApprovalBlockers(NamedTuple):
     """Why the start could never be approved, and why a step could not. Each is "" if it can be."""
 
@@ -311,27 +332,14 @@ def get_approval_blockers(
     environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[StepSpec]
 ) -> ApprovalBlockers:
     """Return why the start, and the first such step, could never get enough approvals. Each is "" if it could."""
-
-    def get_blocker(requirement: ApprovalRequirement, permission_code: str) -> str:
-        # Who may vote depends on the request, which does not exist yet, so build a stand-in.
-        approval_request = build_unsaved_request(environment, requester, permission_code)
-        required_votes = expand_slots(requirement)
-        reason = satisfiability.get_unsatisfiable_reason(approval_request, required_votes) if required_votes else ""
-        if not reason:
-            return ""
-        # A sole operator cannot approve their own runs for a while after another approver is removed.
-        cooldown_notice = explain_self_approval_cooldown(environment.organisation_id)
-        return f"{reason} {cooldown_notice}".strip()
-
-    start_blocker = get_blocker(policy_decision.required_approvers, policy_decision.required_permission)
-    for spec in steps:
-        requirement = spec.get("approvals")
-        if not requirement:
-            continue
-        reason = get_blocker(requirement, permission_code=requirement["right"])
-        if reason:
-            return ApprovalBlockers(start_blocker, step=f"Step {spec['position']} ({spec['name']}): {reason}")
-    return ApprovalBlockers(start_blocker, step="")
+    step_terms = get_step_terms(steps)
+    unsaved = build_requests_for_terms(environment, requester, [policy_decision.as_plan(), *step_terms.values()])
+    reasons = satisfiability.list_blockers(unsaved, PROPOSE, "propose")
+    # A sole operator cannot approve their own runs for a while after another approver is removed.
+    cooldown_notice = explain_self_approval_cooldown(environment.organisation_id) if any(reasons) else ""
+    start_blocker, *step_reasons = (reason and f"{reason} {cooldown_notice}".strip() for reason in reasons)
+    step_blockers = (f"{label}: {reason}" for label, reason in zip(step_terms, step_reasons, strict=True) if reason)
+    return ApprovalBlockers(start_blocker, step=next(step_blockers, ""))
 
 
 def build_approval_warning(policy_decision: PolicyDecision, start_blocker: str) -> Finding | None:

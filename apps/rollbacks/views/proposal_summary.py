@@ -4,46 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
-from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.permissions import get_role_names
-from apps.approvals.request_card import split_explanation
-from apps.approvals.requests.satisfiability import list_eligible_ids
-from apps.approvals.rules.evaluation import PolicyDecision
-from apps.approvals.rules.slots import expand_slots, join_role_names
-from apps.rollbacks import declaration
+from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.planning.approval_rules import build_unsaved_request
-from apps.rollbacks.presenters import PlanReview, SharedItem, collect
+from apps.rollbacks.presenters import PlanReview, collect
 from apps.rollbacks.views.proposal_submission import Submission
-
-
-@dataclass(frozen=True)
-class RequiredApprover:
-    """One required vote, and the people who could cast it."""
-
-    role_label: str
-    names: Sequence[str]
-
-
-@dataclass(frozen=True)
-class ApprovalPreview:
-    """Who must approve under one policy. `unsaved_requests` lets the page show who cannot be notified."""
-
-    policy: PolicyDecision
-    approvers: Sequence[RequiredApprover]
-    slot_roles: Sequence[Sequence[str]]
-    unsaved_requests: Sequence[ApprovalRequest]
-
-    @property
-    def rule_sentences(self) -> list[str]:
-        """The explanation without its list of approvers, which the page shows separately."""
-        _approvers, _, rule_explanation = self.policy.explanation.partition(": ")
-        return split_explanation(rule_explanation or self.policy.explanation)
 
 
 def build_summary_context(submission: Submission, previews: Sequence[ProposalPreview]) -> dict[str, object]:
@@ -59,7 +26,7 @@ def build_summary_context(submission: Submission, previews: Sequence[ProposalPre
         "fingerprint": submission.compute_fingerprint(previews),  # detects a plan that changes before submission
         "refresh_attributes": _build_refresh_attributes(submission.request.path),
         "blockers": collect(previews, lambda preview: [preview.blocker] if preview.blocker else []),
-        "approvals": _list_approvals(previews, get_role_names(submission.person.organisation_id)),
+        "approvals": collect(previews, lambda preview: [list_approval_cards(preview)], key=_format_approvers),
         "needs_no_approval": bool(previews) and all(preview.policy.needs_no_approval for preview in previews),
         "is_loss_unknown": not previews or not all(preview.is_complete for preview in previews),
         "losses": [loss.text for loss in review.losses],
@@ -69,33 +36,9 @@ def build_summary_context(submission: Submission, previews: Sequence[ProposalPre
     }
 
 
-def _list_approvals(
-    previews: Sequence[ProposalPreview], role_labels: Mapping[str, str]
-) -> list[SharedItem[ApprovalPreview]]:
-    """Return the required approvers, listed once for environments that need the same ones."""
-    return collect(
-        previews,
-        lambda preview: [_preview_approval(preview, role_labels)],
-        key=lambda approval: repr(approval.approvers),
-    )
-
-
-def _preview_approval(preview: ProposalPreview, role_labels: Mapping[str, str]) -> ApprovalPreview:
-    """Return the people who could cast each vote that a proposal would require."""
-    policy = preview.policy
-    roles_per_vote = expand_slots(policy.required_approvers)
-    if not roles_per_vote:
-        return ApprovalPreview(policy, approvers=(), slot_roles=(), unsaved_requests=())
-    # Eligibility is checked against an approval request, so build one without saving it.
-    approval_request = build_unsaved_request(preview.environment, preview.requester, policy.required_permission)
-    if declaration.is_declared(preview.incident):  # otherwise the incident is not saved until the form is submitted
-        approval_request.incident = preview.incident
-    approvers = []
-    eligible_ids_per_vote = list_eligible_ids(approval_request, roles_per_vote)
-    for roles, person_ids in zip(roles_per_vote, eligible_ids_per_vote, strict=True):
-        names = Person.objects.filter(pk__in=person_ids).order_by("name").values_list("name", flat=True)
-        approvers.append(RequiredApprover(join_role_names(roles, role_labels, "or"), list(names)))
-    return ApprovalPreview(policy, approvers, slot_roles=roles_per_vote, unsaved_requests=[approval_request])
+def _format_approvers(cards: Sequence[Mapping[str, object]]) -> str:
+    """Return a key that is equal for environments that need the same approvers."""
+    return repr([(card["label"], card["rows"], card["blocker"]) for card in cards])
 
 
 def _build_refresh_attributes(url: str) -> dict[str, str]:

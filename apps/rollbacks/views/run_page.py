@@ -12,7 +12,6 @@ from django.utils import timezone
 
 from apps.accounts.visibility import Visibility
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.models import ApprovalRequest
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
@@ -54,6 +53,7 @@ from apps.rollbacks.progress.forecast import (
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.progress.stages import list_stage_rows
+from apps.rollbacks.progress.step_approvers import list_step_cards
 from apps.rollbacks.progress.steps import build_step_rows, count_verified, format_with_versions
 from apps.rollbacks.states import (
     ACTIVE_STATES,
@@ -139,6 +139,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
     reproposal = find_reproposal(rollback, run.plan)
     incident_label = get_label(rollback.incident, visibility)
     is_finished = rollback.state in FINAL_STATES
+    step_cards = list_step_cards(rollback, run.plan, run.steps)
     phase_context = (
         _build_progress_context(run, blockers.reason) if rollback.approved_at else _build_review_context(run)
     )
@@ -168,6 +169,8 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
             for spec, step in zip(run.plan["steps"], run.steps, strict=False)
         ),
         "propose_again_url": reproposal.url if reproposal else "",
+        "step_cards": step_cards,
+        "step_approval_cards": [card for card in step_cards if card.get("mark") == "open" and not is_finished],
         **blockers.context,
         **phase_context,
     }
@@ -211,7 +214,6 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "status_summary": _format_status_summary(run, blocker),
         "pin": _get_active_pin(rollback),
         "effect": effectiveness.find_result(rollback),
-        "step_approval_cards": _list_step_approval_cards(rollback, run.steps),
     }
     if failure:
         context["step_spec"] = run.plan["steps"][failure.step.position - 1]
@@ -314,20 +316,6 @@ def _get_incident_id(rollback_id: str) -> str:
             Rollback.objects.values_list("incident_id", flat=True).get(pk=rollback_id)
         )
     return _incident_id_cache[rollback_id]
-
-
-def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dict[str, object]]:
-    """Return cards for open requests about unfinished steps, such as skipping one or marking it as done."""
-    step_ids = [str(step.pk) for step in steps if not step.is_done]
-    if rollback.state in FINAL_STATES or rollback.approved_at is None or not step_ids:
-        return []
-    approval_requests = ApprovalRequest.objects.filter(
-        organisation_id=rollback.organisation_id, subject_kind="step", subject_id__in=step_ids, state=ApprovalState.OPEN
-    )
-    return [
-        build_card(approval_request)
-        for approval_request in approval_requests.select_related("requester").prefetch_related(*CARD_PREFETCHES)
-    ]
 
 
 def _get_notification_failure(rollback: Rollback) -> str:

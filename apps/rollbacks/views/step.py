@@ -14,13 +14,13 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import get_visibility
-from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.health.readings import get_readings
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.rollbacks import commands, step_requests
 from apps.rollbacks.interventions import diagnosis, requests, results
-from apps.rollbacks.interventions.options import is_in_hold_period, list_operators, list_options, needs_decision
+from apps.rollbacks.interventions.options import is_in_hold_period, list_options, needs_decision
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
@@ -50,7 +50,7 @@ def readings_fragment(request: Request, pk: UUID, position: int) -> HttpResponse
 
 @require_POST
 def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
-    """Apply the selected option. Invalid input renders the form again with the error and the submitted values."""
+    """Apply the selected option. A refusal renders the form again with the error and the submitted values."""
     rollback = get_rollback_or_404(request, pk)
     data = clean_or_raise(StepDecisionForm(request.POST))
     selected = data["choice"]
@@ -77,13 +77,15 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     }
     try:
         actions[selected]()
-    except InvalidInputError as error:
+    except (ForbiddenError, NotFoundError):
+        raise
+    except ApplicationError as error:
         return _render_page(request, rollback, _get_step(rollback, position), error)
     return redirect(get_return_url(request, rollback))
 
 
 def _render_page(
-    request: Request, rollback: Rollback, step: Step, error: InvalidInputError | None = None
+    request: Request, rollback: Rollback, step: Step, error: ApplicationError | None = None
 ) -> HttpResponse:
     """Render the page on which an operator decides what to do about a step. `error` is from the submitted form."""
     run = load_run(rollback)
@@ -104,11 +106,10 @@ def _render_page(
         "support": get_support_url(step),
         **_build_form_context(request, rollback, step),
         "error": error,
-        "operators": list_operators(rollback),
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "return_url": get_return_url(request, rollback),
     }
-    return render(request, "rollbacks/decision.html", context, status=422 if error else 200)
+    return render(request, "rollbacks/decision.html", context, status=error.status if error else 200)
 
 
 def _build_form_context(request: Request, rollback: Rollback, step: Step) -> dict[str, object]:

@@ -13,7 +13,6 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import get_methods, has_recent_sign_in
 from apps.accounts.requests import Request
 from apps.approvals import permissions as approvals
 from apps.approvals.requests import self_approval
@@ -58,7 +57,6 @@ def build_ballot(
     can_vote = bool(permission) and run_awaits_approval
     has_voted = is_request_open and any(vote.person_id == person.pk for vote in votes)
 
-    recently_authenticated = has_recent_sign_in(request)
     return {
         "can_vote": can_vote,
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
@@ -67,7 +65,6 @@ def build_ballot(
         "vote_number": approval_count + 1,
         "required_count": required_count,
         "is_last_vote": approval_count + 1 == required_count,
-        "reauth_methods": get_methods(request.user) if can_vote and not recently_authenticated else None,
         "action_label": build_run_title(rollback, plan).short,
         "has_voted": has_voted,
         # If an AI assistant's proposal is waiting for its owner to confirm it, others can make their own.

@@ -9,7 +9,6 @@ from django.db.models import prefetch_related_objects
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.reauthentication import get_methods, has_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.visibility import can_see
 from apps.approvals.models import ApprovalRequest
@@ -21,6 +20,7 @@ from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposal, has_reached_target
+from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
@@ -107,7 +107,6 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     existing_votes = (vote for approval in approval_requests for vote in approval.votes.all())
     has_voted = any(vote.person_id == person.pk for vote in existing_votes)
     can_vote = bool(vote_scope.permission)
-    needs_sign_in = can_vote and not has_recent_sign_in(request)
     if progress.is_stale:
         status_text = "The plans are out of date. The requester must update them."
     elif has_voted:
@@ -123,8 +122,6 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
         "roles": join_names(distinct_roles, "and") if distinct_roles else "",
         **_build_coverage_context(progress, vote_scope),
         "dependents": _list_dependent_names(person, progress) if can_vote else [],  # services that rely on these
-        "confirm": vote_scope.confirm,  # the text that the viewer must type, if any
-        "reauth_methods": get_methods(request.user) if needs_sign_in else None,
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
         "joint_request": _build_joint_request(progress, vote_scope),
@@ -151,12 +148,14 @@ def _build_joint_request(progress: GroupProgress, vote_scope: joint_votes.VoteSc
     requests = [member.run.approval_request for member in members]
     joint_request = copy(min(requests, key=lambda request: request.current_deadline))
     joint_request.content_hash = progress.group.plan_hash
+    joint_request.confirm = vote_scope.confirm
     if vote_scope.permission:  # a voter sees only the losses and risks that their vote would accept
-        joint_request.losses = list(vote_scope.losses)
-        joint_request.risks = list(vote_scope.risks)
+        plans = [member.plan for member in members if member.run.approval_request in vote_scope.requests]
+        joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
+        joint_request.risks = list(dict.fromkeys(risk for plan in plans for risk in list_planned_risks(plan)))
     else:
-        joint_request.losses = [loss.text for loss in collect(members, lambda member: member.plan["losses"])]
-        joint_request.risks = [risk.text for risk in collect(members, lambda member: member.plan.get("risks", []))]
+        joint_request.losses = [loss.text for loss in collect(members, lambda member: list_planned_losses(member.plan))]
+        joint_request.risks = [risk.text for risk in collect(members, lambda member: list_planned_risks(member.plan))]
     return joint_request
 
 

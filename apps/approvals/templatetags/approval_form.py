@@ -1,0 +1,16 @@
+"""What the approval form must ask of its viewer."""
+
+from __future__ import annotations
+
+from django import template
+
+from apps.accounts.reauthentication import ReauthenticationMethods, get_methods, has_recent_sign_in
+from apps.accounts.requests import Request
+
+register = template.Library()
+
+
+@register.simple_tag
+def get_reauth_methods(request: Request) -> ReauthenticationMethods | None:
+    """Return how the viewer can reauthenticate, or None if they signed in recently."""
+    return None if has_recent_sign_in(request) else get_methods(request.user)

@@ -1,0 +1,38 @@
+"""Predicts who approves a playbook's run in production, under its own policy and the organisation's rules."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from django.db.models import F
+
+from apps.accounts.models import Person
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_situations
+from apps.approvals.rules.matching import PRODUCTION, Situation, get_environment_scopes
+from apps.approvals.rules.vocabulary import START_KIND
+from apps.deployments.models import Environment
+from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.library import get_definition
+from apps.playbooks.models import Revision
+
+
+def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> list[PolicyDecision]:
+    """Return who must approve each revision at its severity, in the production environment that a dry run suggests."""
+    visible = Environment.objects.visible_to(person).filter(kind=PRODUCTION, archived_at=None).select_related("service")
+    environments = list(visible.order_by(F("live__deployed_at").desc(nulls_last=True), "service__name", "name"))
+    cases = []
+    for revision, severity in runs:
+        definition = get_definition(revision)
+        fitting = [environment for environment in environments if environment.service.slug in definition.fits.services]
+        environment = next(iter(fitting or environments), None)
+        situation = Situation(
+            kind=START_KIND,
+            severity=severity,
+            procedure=definition.slug,
+            scopes=get_environment_scopes(environment) if environment else (),
+            impacts=get_playbook_impacts(definition, get_installed_catalogue()),
+            changes_production=environment is not None,
+        )
+        cases.append((situation, build_playbook_rule(definition, revision.number, severity)))
+    return evaluate_situations(person.organisation_id, cases)

@@ -1,0 +1,41 @@
+"""Previews who must approve a proposal: its start, and each step that needs approval."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from apps.accounts.permission_codes import PROPOSE
+from apps.approvals.request_card import build_preview_card
+from apps.approvals.requests.satisfiability import list_blockers
+from apps.approvals.rules.evaluation import ApprovalTerms
+from apps.incidents.scope import focus_on
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.planning.applicable_steps import build_condition_facts, filter_steps, get_reverted_changes
+from apps.rollbacks.planning.approval_rules import build_requests_for_terms, get_step_terms, predict_step_policies
+
+
+def list_approval_cards(preview: ProposalPreview) -> list[dict[str, Any]]:
+    """Return the card of the start, then those of the steps. Without a plan, they are predicted from the playbook."""
+    step_terms = list(get_step_terms(preview.draft.steps).items()) if preview.draft else _predict_step_terms(preview)
+    labels, terms = zip(("", preview.policy.as_plan()), *step_terms, strict=True)
+    unsaved_requests = build_requests_for_terms(preview.environment, preview.requester, terms)
+    if not preview.incident._state.adding:  # a new incident is not saved until the form is submitted
+        unsaved_requests[0].incident = preview.incident
+    # A plan reports its own blockers.
+    blockers = [""] * len(terms) if preview.draft else list_blockers(unsaved_requests, PROPOSE, "propose")
+    return [
+        {**build_preview_card(unsaved_request, blocker), "label": label}
+        for label, unsaved_request, blocker in zip(labels, unsaved_requests, blockers, strict=True)
+    ]
+
+
+def _predict_step_terms(preview: ProposalPreview) -> list[tuple[str, ApprovalTerms]]:
+    """Label the steps by name only, because planning may still omit some and renumber the others."""
+    incident = focus_on(preview.incident, preview.environment)
+    reverted = get_reverted_changes(preview.source, preview.target)
+    facts = build_condition_facts(incident, preview.source, preview.inputs, reverted=reverted)
+    definition = filter_steps(preview.definition, facts)
+    return [
+        (f"Step “{definition.steps[position - 1].name}”", policy.as_plan())
+        for position, policy in predict_step_policies(incident, definition).items()
+    ]
