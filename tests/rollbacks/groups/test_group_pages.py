@@ -191,7 +191,7 @@ def test_group_without_a_release_switch_shows_its_effects_instead_of_a_target(fl
     )
     assert set(re.findall(r'data-planned-effect="(\w+)"', response.text)) == {"other"}
     body = make_api_client(fleet.ava).get(f"/api/v1/rollback-groups/{group.pk}").json()
-    assert body["planned_effects"] == [{"kind": "other", "summary": "Run “Drain the queue”"}]
+    assert body["planned_effects"] == [{"kind": "other", "summary": "Run the step “Drain the queue”"}]
 
 
 def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
