@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -26,6 +27,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.time_travel import backdate_run
 
 HOTFIX = """
 version: 1
@@ -94,8 +96,9 @@ def test_hotfix_is_shown_to_approver_and_recorded_once(
     scenario: Scenario, client: Any, has_new_commit: bool, is_polled_first: bool
 ) -> None:
     poll(scenario)
-    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
     poll(scenario)
+    backdate_run(rollback, timedelta(hours=1))  # waits backdate the hotfix, which must stay the later run
     scenario.incident.refresh_from_db()
     earlier_changes = list(Event.objects.filter(kind__in=RELEASE_CHANGES).values_list("pk", flat=True))
     run = scenario.propose(HOTFIX)
