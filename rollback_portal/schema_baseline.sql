@@ -122,6 +122,7 @@ CREATE TABLE public.rollbacks_rollback (
     approval_renewed_at timestamp with time zone,
     wait_duration interval DEFAULT '00:00:00'::interval NOT NULL,
     is_unattended_drill boolean DEFAULT false NOT NULL,
+    effects jsonb,
     CONSTRAINT only_group_members_have_a_stage CHECK ((((group_id IS NULL) AND (group_stage = 0) AND (NOT reserved)) OR ((group_id IS NOT NULL) AND (group_stage > 0)))),
     CONSTRAINT rollback_state_is_valid CHECK (((state)::text = ANY ((ARRAY['awaiting_approval'::character varying, 'cancelled'::character varying, 'cancelling'::character varying, 'expired'::character varying, 'failed'::character varying, 'needs_operator'::character varying, 'paused'::character varying, 'queued'::character varying, 'rejected'::character varying, 'running'::character varying, 'succeeded'::character varying, 'superseded'::character varying])::text[]))),
     CONSTRAINT rollbacks_rollback_decisions_check CHECK ((decisions >= 0)),
@@ -3144,7 +3145,7 @@ CREATE TABLE public.communications_subscription (
     paused_at timestamp with time zone,
     paused_because character varying(200) NOT NULL,
     component_removed boolean DEFAULT false NOT NULL,
-    CONSTRAINT non_public_subscription_has_incident CHECK ((((link_id IS NULL) AND (person_id IS NULL)) OR (incident_id IS NOT NULL)))
+    CONSTRAINT link_subscription_has_incident CHECK (((link_id IS NULL) OR (incident_id IS NOT NULL)))
 );
 
 CREATE TABLE public.communications_update (
@@ -3163,6 +3164,8 @@ CREATE TABLE public.communications_update (
     corrected_at timestamp with time zone,
     channel character varying(120) DEFAULT ''::character varying NOT NULL,
     subject character varying(200) DEFAULT ''::character varying NOT NULL,
+    is_automatic boolean DEFAULT false NOT NULL,
+    has_team_copy boolean DEFAULT false NOT NULL,
     CONSTRAINT update_audience_is_valid CHECK (((audience)::text = ANY ((ARRAY['internal'::character varying, 'stakeholder'::character varying, 'public'::character varying])::text[])))
 );
 
@@ -3189,6 +3192,8 @@ CREATE TABLE public.communications_waitingupdate (
     created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
     corrects_id uuid,
     subject character varying(200) DEFAULT ''::character varying NOT NULL,
+    is_automatic boolean DEFAULT false NOT NULL,
+    has_team_copy boolean DEFAULT false NOT NULL,
     CONSTRAINT communications_waitingupdate_next_update_minutes_check CHECK ((next_update_minutes >= 0)),
     CONSTRAINT pending_update_audience_is_external CHECK (((audience)::text = ANY ((ARRAY['stakeholder'::character varying, 'public'::character varying])::text[])))
 );
@@ -3921,8 +3926,11 @@ CREATE TABLE public.incidents_incident (
     impact_history jsonb DEFAULT '[]'::jsonb NOT NULL,
     via_assistant boolean DEFAULT false NOT NULL,
     fallback_severity character varying(2) DEFAULT ''::character varying NOT NULL,
+    recovery_observations jsonb DEFAULT '{}'::jsonb NOT NULL,
+    rto_minutes integer,
     CONSTRAINT incident_state_is_valid CHECK (((state)::text = ANY ((ARRAY['investigating'::character varying, 'identified'::character varying, 'rolling_back'::character varying, 'monitoring'::character varying, 'resolved'::character varying])::text[]))),
     CONSTRAINT incidents_incident_number_check CHECK ((number >= 0)),
+    CONSTRAINT incidents_incident_rto_minutes_check CHECK ((rto_minutes >= 0)),
     CONSTRAINT merged_incident_is_closed_and_has_survivor CHECK ((((merged_at IS NULL) AND (merged_into_id IS NULL)) OR ((closed_at IS NOT NULL) AND (merged_at IS NOT NULL) AND (merged_into_id IS NOT NULL) AND (NOT ((merged_into_id = id) AND (merged_into_id IS NOT NULL)))))),
     CONSTRAINT only_resolved_incidents_are_closed CHECK (((closed_at IS NULL) OR ((state)::text = 'resolved'::text))),
     CONSTRAINT resolved_incidents_have_a_time CHECK ((((resolved_at IS NOT NULL) AND ((state)::text = 'resolved'::text)) OR ((NOT ((state)::text = 'resolved'::text)) AND (resolved_at IS NULL)))),
@@ -5569,9 +5577,6 @@ ALTER TABLE ONLY public.rollbacks_step
 ALTER TABLE ONLY public.communications_chatsubmission
     ADD CONSTRAINT one_submission_per_dialog UNIQUE (connection_id, account, dialog_id);
 
-ALTER TABLE ONLY public.communications_subscription
-    ADD CONSTRAINT one_subscription_per_address UNIQUE NULLS NOT DISTINCT (organisation_id, address, incident_id);
-
 ALTER TABLE ONLY public.accounts_substitute
     ADD CONSTRAINT one_substitute_per_role_and_person UNIQUE (role_id, person_id);
 
@@ -6450,6 +6455,10 @@ CREATE UNIQUE INDEX one_scim_group_per_name ON public.accounts_scimgroup USING b
 CREATE UNIQUE INDEX one_scim_user_per_external_id ON public.accounts_scimuser USING btree (organisation_id, md5(external_id));
 
 CREATE UNIQUE INDEX one_scim_user_per_name ON public.accounts_scimuser USING btree (organisation_id, lower((user_name)::text));
+
+CREATE UNIQUE INDEX one_standing_subscription_per_person ON public.communications_subscription USING btree (organisation_id, person_id) WHERE (incident_id IS NULL);
+
+CREATE UNIQUE INDEX one_subscription_per_address ON public.communications_subscription USING btree (organisation_id, address, incident_id) NULLS NOT DISTINCT WHERE ((person_id IS NULL) OR (incident_id IS NOT NULL));
 
 CREATE UNIQUE INDEX one_unreviewed_break_glass_per_organisation ON public.approvals_breakglass USING btree (organisation_id) WHERE (reviewed_at IS NULL);
 
@@ -8930,6 +8939,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('incidents', '0014_assistant_incidents', now()),
     ('incidents', '0015_fallback_severity', now()),
     ('incidents', '0016_retained_assessments', now()),
+    ('incidents', '0017_recovery', now()),
     ('mfa', '0001_initial', now()),
     ('mfa', '0002_authenticator_timestamps', now()),
     ('mfa', '0003_authenticator_type_uniq', now()),
@@ -9016,6 +9026,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0027_rename_constraints', now()),
     ('rollbacks', '0028_organisation_attempts', now()),
     ('rollbacks', '0029_assistant_proposals', now()),
+    ('rollbacks', '0030_rollback_effects', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
@@ -9024,6 +9035,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('socialaccount', '0005_socialtoken_nullable_app', now()),
     ('socialaccount', '0006_alter_socialaccount_extra_data', now()),
     ('status_pages', '0001_move_models', now()),
+    ('status_pages', '0002_standing_subscriptions', now()),
     ('timeline', '0001_initial', now()),
     ('timeline', '0001_tables', now()),
     ('timeline', '0002_promises', now()),

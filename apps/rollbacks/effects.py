@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from django.db.models import Prefetch, prefetch_related_objects
+from django.db.models import Prefetch, Q, prefetch_related_objects
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.deployments.models import Deployment, Environment
@@ -108,7 +108,7 @@ def _confirm_switch(run: Rollback, effect: Effect) -> Effect:
         return effect
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(pk=run.environment_id).values("live"))
     has_target_code = ReleaseIdentity.load(run.target).build_same_code_filter()
-    is_confirmed = live.filter(has_target_code).exclude(pk=run.previous_id).exists()
+    is_confirmed = live.filter(has_target_code, ~Q(pk=run.previous_id)).exists()
     return replace(effect, outcome=EffectOutcome.DONE) if is_confirmed else effect
 
 

@@ -55,7 +55,7 @@ def needs_target(definition: Definition, environment: Environment) -> bool:
     if switches_release(definition, environment) or refers_to_target(definition):
         return True
     might_switch = Operation.ROLL_BACK in predict_operations(definition, assume_switch=True)
-    return might_switch and environment.deployments.exclude(pk=environment.live_id).exists()
+    return might_switch and environment.deployments.count() > 1
 
 
 def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
