@@ -117,7 +117,7 @@ def start(kind: str) -> Rollback:
         raise ApplicationError("Scenarios need the demo's commander and on-call engineer, whose accounts have changed.")
     engineer = team[ENGINEER]
     environment = _get_or_create_environment(engineer)
-    _end_previous_scenario(environment)
+    _end_previous_scenario(environment, team[COMMANDER])
     good_release = _deploy(environment, kind, engineer)
     environment = _get_or_create_environment(engineer)  # with its new live release
     assert environment.live is not None
@@ -161,12 +161,12 @@ def _get_or_create_environment(member: Person) -> Environment:
     return services.create_production(SERVICE, services.MAIN_REGION, portal, get_simulators(), releases).environment
 
 
-def _end_previous_scenario(environment: Environment) -> None:
+def _end_previous_scenario(environment: Environment, commander: Person) -> None:
     """Cancel the environment's runs and resolve its incidents. The next start resolves any that are still busy."""
     open_runs = Rollback.objects.filter(environment=environment).exclude(state__in=FINAL_STATES)
     for run in open_runs.all():
         with suppress(ApplicationError):  # it has just ended, or is being cancelled
-            commands.cancel(run, by=SYSTEM, reason="Another demo scenario was started.")
+            commands.cancel(run, by=commander, reason="Another demo scenario was started.")
     for _ in range(MAX_CANCELLATION_SECONDS):  # a worker completes the cancellation of a started run
         if open_runs.exists():
             sleep(1)

@@ -145,7 +145,8 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
         return None
     alerts = row.incident.alerts.filter(environment=row.environment_id)
     now = database_now()
-    since = min(max([fixed_at, *alerts.exclude(ended_at=None).values_list("ended_at", flat=True)]), now)
+    alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
+    since = min(max(fixed_at, alerts_ended_at or fixed_at), now)
     since = max([since, *rounds.list_failure_times(row.environment, since, now)])
     clean_rounds = rounds.filter_measured(since).filter(environment=row.environment_id, failures=0)
     return clean_rounds.order_by("at").values_list("at", flat=True).first() or now

@@ -21,7 +21,7 @@ def build_details(context: template.Context, subject: Rollback | ApprovalRequest
     run = subject if isinstance(subject, Rollback) else None
     if isinstance(subject, ApprovalRequest) and subject.subject_kind == "step":
         person = context["request"].person
-        run = Rollback.objects.visible_to(person).filter(steps=subject.subject_id).first()
+        run = Rollback.objects.visible_to(person).filter(steps__pk=subject.subject_id).first()
         if run and not may(person, SEE_INTERNAL, run):
             return {}
     if run is None or not get_planned_effects(run).find(EffectKind.BUILD):
