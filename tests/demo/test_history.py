@@ -151,7 +151,7 @@ def assert_scenarios_can_be_repeated(opening: Rollback, commander: Person, monke
         assert response.status_code == 302, response.context["reason"]
         run = waiting.get()
         assert response["Location"] == run.get_absolute_url()
-        assert [effect.kind for effect in get_effects(run)] == [kind]
+        assert [effect.kind for effect in get_effects(run).main] == [kind]
         assert (run.approval_request in list_awaiting_vote(commander)) is (kind != "data")
         assert ("Switch to Mia Castellano" in client.get(response["Location"]).text) is (kind == "data")
         assert Incident.objects.active().get(environment=run.environment) == run.incident
