@@ -270,8 +270,11 @@ def _describe_other_cause(proposal_input: ProposalInput, draft: PlanDraft) -> st
     suggestion = find_suggestion_finding(draft.findings)
     if suggestion and suggestion["level"] != "ok":
         return suggestion["text"]
-    may_restore_configuration = draft.effects.release or draft.effects.find(EffectKind.CONFIGURATION)
-    if may_restore_configuration and proposal_input.target.has_same_release(proposal_input.previous):
+    if draft.effects.release:
+        restores_configuration = proposal_input.target.has_same_release(proposal_input.previous)
+    else:
+        restores_configuration = draft.effects.find(EffectKind.CONFIGURATION) is not None
+    if restores_configuration:
         return "It restores an earlier configuration, which may include a password that has been rotated."
     return ""
 

@@ -250,7 +250,10 @@ def check_forward_fix_in_progress(
 
 
 def _deploys_release(run: Rollback, version: str, commit: str) -> bool:
-    """A hotfix's target is only a stand-in: it is the release that the hotfix replaces."""
+    """Return whether the run merged this commit or switches to this release. A hotfix's target is a stand-in."""
+    merges = [ReleaseIdentity(commit=step.baseline.get("merge_commit", "")) for step in run.steps.all()]
+    if any(merge.has_recorded_commit(commit) for merge in merges):
+        return True
     has_target = run.target_id != run.previous_id or get_planned_effects(run).release is not None
     return has_target and lookup.is_release(run.target, version, commit)
 

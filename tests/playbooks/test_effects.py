@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.playbooks.definition.effects import predict_kinds, predict_operations, refers_to_target
+from apps.playbooks.definition.effects import may_revert_code, predict_kinds, predict_operations, refers_to_target
 from apps.playbooks.file_format.parser import parse
 
 ROLLBACK = '{name: A, use: hosting.rollback, with: {deployment: "{target.reference}"}}'
@@ -56,3 +56,17 @@ def test_opaque_step_is_assumed_to_switch_only_if_nothing_else_explains_the_play
 def test_condition_on_the_reverted_releases_needs_a_target():
     assert refers_to_target(parse_steps("{name: A, manual: Undo it., only_if: release.migrations}"))
     assert not refers_to_target(parse_steps("{name: A, manual: Undo it., only_if: release.flags}"))
+
+
+@pytest.mark.parametrize(
+    ("steps", "may_revert"),
+    [
+        ([FLAGS, MANUAL], True),
+        (["{name: A, use: hosting.build, with: {branch: stable}}", "{name: B, use: hosting.promote_build}"], True),
+        ([FLAGS], False),
+        ([RESTORE, MANUAL], False),
+        ([VARIABLE, REBUILD], False),
+    ],
+)
+def test_any_step_that_might_deploy_may_revert_code(steps, may_revert):
+    assert may_revert_code(parse_steps(*steps)) == may_revert

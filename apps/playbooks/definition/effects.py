@@ -193,6 +193,30 @@ def predict_kinds(definition: Definition) -> list[EffectKind]:
     return [kind for kind in EffectKind if kind in kinds]
 
 
+def may_revert_code(definition: Definition) -> bool:
+    """Return whether a step might bring back older code, to which the risks of reverting a release then apply."""
+    if definition.kind != "rollback":
+        return False
+    steps = [_get_traits(step, definition) for step in definition.steps]
+    operations = classify_steps(steps)
+    kinds = {operation.kind for operation in operations if operation}
+    if (
+        EffectKind.RELEASE in kinds
+        or Operation.REVERT_PULL_REQUEST in operations
+        or Operation.RESET_BRANCH in operations
+    ):
+        return True
+    if definition.keeps_release:
+        return False
+    # A safe manual step beside a restore or a reverted variable only prepares or verifies it.
+    ignores_safe_steps = not kinds.isdisjoint({EffectKind.DATA, EffectKind.CONFIGURATION})
+    return any(
+        step.may_deploy and operation != Operation.REVERT_CONFIGURATION and (operation or not ignores_safe_steps)
+        for step, operation in zip(steps, operations, strict=True)
+        if not step.restores
+    )
+
+
 def refers_to_target(definition: Definition) -> bool:
     """Return whether a condition, or a step other than a message, depends on the selected target."""
     facts = {condition.qualified_fact for step in definition.steps for condition in step.only_if}

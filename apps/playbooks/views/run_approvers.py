@@ -24,7 +24,9 @@ def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> li
     cases = []
     for revision, severity in runs:
         definition = get_definition(revision)
-        fitting = [environment for environment in environments if environment.service.slug in definition.fits.services]
+        fitting = [
+            candidate for candidate in environments if definition.fits.includes_service(candidate.service.known_slugs)
+        ]
         environment = next(iter(fitting or environments), None)
         situation = Situation(
             kind=START_KIND,
@@ -32,7 +34,7 @@ def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> li
             procedure=definition.slug,
             scopes=get_environment_scopes(environment) if environment else (),
             impacts=get_playbook_impacts(definition, get_installed_catalogue()),
-            changes_production=environment is not None,
+            changes_production=True,
         )
         cases.append((situation, build_playbook_rule(definition, revision.number, severity)))
     return evaluate_situations(person.organisation_id, cases)

@@ -14,8 +14,8 @@ from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.effects import list_switch_steps
-from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning.effects import get_traits, list_switch_steps
+from apps.rollbacks.planning.plan_types import StepSpec, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepState
 from apps.rollbacks.step_outcomes import summarise_outcomes
@@ -162,17 +162,22 @@ def _handle_success(run: Rollback) -> None:
 
 def apply_follow_up(run: Rollback) -> None:
     """After the run's changes are made, record the live release and open the follow-up checklists."""
+    plan = load_plan(run)
     if makes_target_live(run):
-        switch_steps = list_switch_steps(load_plan(run))
-        traffic_steps = [step for step in switch_steps if step.get("serves_traffic")]
-        positions = [step["position"] for step in traffic_steps or switch_steps]
-        if run.steps.filter(position__in=positions, state=StepState.SUCCEEDED).exists():
+        switch_steps = list_switch_steps(plan, assume_switch=True)
+        if _has_any_succeeded(run, [step for step in switch_steps if step.get("serves_traffic")] or switch_steps):
             served_release.record_target_live(run)  # for a roll-forward, this also unblocks deployments
     # A staged build must not lift the earlier rollback's pin, and a live one has already lifted it.
     elif run.kind != "rollback" and find_build(run.steps.all()) is None:
-        lift_pin(run.environment, by=SYSTEM, rollback=run)
+        deploying_steps = [step for step in plan["steps"] if get_traits(step).may_deploy]
+        if not deploying_steps or _has_any_succeeded(run, deploying_steps):
+            lift_pin(run.environment, by=SYSTEM, rollback=run)
     checklists.open_checklists(run, "after")
     checklists.open_documentation_checklist(run)
+
+
+def _has_any_succeeded(run: Rollback, specs: list[StepSpec]) -> bool:
+    return run.steps.filter(position__in=[spec["position"] for spec in specs], state=StepState.SUCCEEDED).exists()
 
 
 def _handle_halt(run: Rollback, reason: str) -> None:

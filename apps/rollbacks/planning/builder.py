@@ -18,7 +18,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected
 from apps.incidents.models import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
-from apps.playbooks.definition.effects import Operation, predict_operations
+from apps.playbooks.definition.effects import EffectKind, may_revert_code, predict_kinds
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
@@ -48,8 +48,8 @@ from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     Compatibility,
     SchemaVerdict,
+    describe_live_migration_risk,
     find_database_steps,
-    list_live_migration_findings,
 )
 from apps.rollbacks.planning.steps import plan_stages, render_loss
 from apps.rollbacks.planning.target_check import is_configuration_only
@@ -60,7 +60,6 @@ from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 PLAN_FORMAT_VERSION = 1
 CONFIGURATION_POLICY_NAME = "Restoring a configuration requires approval"
 TARGET_PLACEHOLDERS = frozenset({"target.reference", "target.version", "target.commit"})
-REVERTING_OPERATIONS = frozenset({Operation.ROLL_BACK, Operation.REVERT_PULL_REQUEST, Operation.RESET_BRANCH})
 
 
 @dataclass(frozen=True)
@@ -182,13 +181,14 @@ def build_draft(
         reject_drill_playbook(definition, environment)
         warnings += explain_production_impact(environment, steps)
     findings += [{"level": "warning", "text": text} for text in warnings]
-    findings += _list_schema_findings(proposal_input, outline, steps)
+    findings += outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
 
     assessments = proposal_input.list_assessments(reaches_production=changes_production)
     assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)
     applicable_steps.validate_toggles(steps)
     schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
-    losses = _collect_losses(definition, outline.reverted, steps, placeholder_values, schema_verdict.loss)
+    schema_risk = _describe_schema_risk(proposal_input, outline, schema_verdict)
+    losses = _collect_losses(definition, outline.reverted, steps, placeholder_values, schema_risk)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
     confirmation_text = environment.service.slug if losses or is_destructive else ""  # approvers must type it
     policy_decision = _evaluate_start_policy(proposal_input, steps, losses, changes_production, assessments)
@@ -203,8 +203,8 @@ def build_draft(
     # Optional keys are omitted when empty, so that plans without them keep their hash.
     if risks := _collect_risks(steps):
         document["risks"] = risks
-    if schema_verdict.loss:
-        document["schema_risk"] = schema_verdict.loss
+    if schema_risk:
+        document["schema_risk"] = schema_risk
     if changes_production:
         # Postgres requires an approval for a production change, unless this names a rule that waives it.
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
@@ -239,11 +239,11 @@ def _add_playbook_sections(
         document["if_it_fails"] = outline.definition.if_it_fails
 
 
-def _list_schema_findings(proposal_input: ProposalInput, outline: PlanOutline, steps: list[StepSpec]) -> list[Finding]:
-    findings = outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
-    if proposal_input.target == proposal_input.previous and _may_revert_code(outline.definition):
-        findings += list_live_migration_findings(proposal_input.target)
-    return findings
+def _describe_schema_risk(proposal_input: ProposalInput, outline: PlanOutline, verdict: SchemaVerdict) -> str:
+    """Return the risk that older code fails against the database, which approvers must accept, or ""."""
+    if outline.effective_target == proposal_input.previous and may_revert_code(outline.definition):
+        return verdict.loss or describe_live_migration_risk(outline.effective_target)
+    return verdict.loss
 
 
 def _evaluate_start_policy(
@@ -275,6 +275,8 @@ def _evaluate_start_policy(
     if any(step.get("repairs_schema") for step in steps):  # no reviewer has seen this SQL in a playbook
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule, repair_step.POLICY_NAME)
     restores_configuration = any(step.get("parameters", {}).get(RESTORE_CONFIGURATION.name) for step in steps)
+    if not definition.keeps_release and predict_kinds(definition)[:1] == [EffectKind.CONFIGURATION]:
+        restores_configuration = True
     if in_production and (restores_configuration or proposal_input.target.has_same_release(proposal_input.previous)):
         # A waiver does not cover this, because an earlier value may be a password that has been rotated.
         return evaluate_automatic_action(proposal_input.environment, situation, default_rule, CONFIGURATION_POLICY_NAME)
@@ -345,10 +347,11 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         header["chosen_because"] = proposal_input.reason
     if is_configuration_only(proposal_input.target, replaced, header["kind"]):
         header["configuration_only"] = True
-    if proposal_input.target != replaced and not switches_release(
-        proposal_input.definition, proposal_input.environment
-    ):
-        header["keeps_release"] = True
+    if proposal_input.target != replaced and EffectKind.RELEASE not in predict_kinds(proposal_input.definition):
+        if switches_release(proposal_input.definition, proposal_input.environment):
+            header["assumes_switch"] = True
+        else:
+            header["keeps_release"] = True
     if proposal_input.repair_schema:
         header["repair_schema"] = True
     return header
@@ -373,18 +376,12 @@ def _collect_losses(
     """Return the data loss warnings from the playbook, its steps, the reverted releases and the schema check."""
     losses = [render_loss(loss.text, values) for loss in definition.all_losses]
     losses += [loss for step in steps for loss in list_step_losses(step)]
-    if _may_revert_code(definition):
+    if may_revert_code(definition):
         losses += reverted.losses
     losses = list(dict.fromkeys(losses))
     if schema_loss:
         losses.append(schema_loss)
     return sort_plan_losses(losses, steps, schema_loss)  # the most severe first, which includes `schema_loss`
-
-
-def _may_revert_code(definition: Definition) -> bool:
-    """Return whether the selected steps can bring back older code, to which the reverted releases' losses apply."""
-    operations = predict_operations(definition, assume_switch=True)
-    return definition.kind == "rollback" and not REVERTING_OPERATIONS.isdisjoint(operations)
 
 
 def _collect_risks(steps: Sequence[StepSpec]) -> list[str]:

@@ -69,9 +69,9 @@ def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
     return Effects(tuple(sorted(effects, key=lambda effect: list(Operation).index(effect.operation))))
 
 
-def list_switch_steps(plan: PlanDocument) -> list[StepSpec]:
-    """Return the steps that switch the release to the plan's target."""
-    return _group_steps(plan).get(Operation.ROLL_BACK, [])
+def list_switch_steps(plan: PlanDocument, *, assume_switch: bool = False) -> list[StepSpec]:
+    """Return the steps that switch the release to the plan's target. See `classify_steps` for `assume_switch`."""
+    return _group_steps(plan, assume_switch=assume_switch).get(Operation.ROLL_BACK, [])
 
 
 def get_traits(step: StepSpec, target: DeploymentRef | None = None) -> StepTraits:
@@ -97,11 +97,12 @@ def _get_target(plan: PlanDocument) -> DeploymentRef | None:
     return None if previous and previous["id"] == plan["target"]["id"] else plan["target"]
 
 
-def _group_steps(plan: PlanDocument) -> dict[Operation, list[StepSpec]]:
+def _group_steps(plan: PlanDocument, *, assume_switch: bool = False) -> dict[Operation, list[StepSpec]]:
     target = None if plan.get("keeps_release") else _get_target(plan)
     traits = [get_traits(step, target) for step in plan["steps"]]
+    assume_switch = target is not None and (assume_switch or plan.get("assumes_switch", False))
     groups: dict[Operation, list[StepSpec]] = defaultdict(list)
-    for step, operation in zip(plan["steps"], classify_steps(traits, assume_switch=target is not None), strict=True):
+    for step, operation in zip(plan["steps"], classify_steps(traits, assume_switch=assume_switch), strict=True):
         if operation:
             groups[operation].append(step)
     return groups

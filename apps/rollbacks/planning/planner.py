@@ -12,13 +12,12 @@ from typing import NamedTuple
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Environment
 from apps.incidents import scope
-from apps.playbooks.definition.effects import predict_operations
+from apps.playbooks.definition.effects import may_revert_code
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Step
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
 from apps.rollbacks.planning.builder import (
-    REVERTING_OPERATIONS,
     PlanDraft,
     PlanOutline,
     ProposalInput,
@@ -139,15 +138,11 @@ def select_steps(proposal_input: ProposalInput) -> PlanOutline:
     )
     selection = applicable_steps.select_steps(replace(playbook, steps=steps), facts)
     definition, omitted = omit_redundant_steps(selection, environment)
-    omits_switch = (
-        bool(omitted)
-        and REVERTING_OPERATIONS.isdisjoint(predict_operations(definition))
-        and switches_release(playbook, environment)
-        and not switches_release(definition, environment)
-    )
-    if omits_switch:  # the live release stays, so nothing is reverted and the target's schema does not matter
+    if omitted and switches_release(playbook, environment) and not switches_release(definition, environment):
+        # Conditions omit the switch, so the target does not matter. A revert still affects the live release.
+        reverted = get_reverted_changes(previous) if may_revert_code(definition) else RevertedChanges()
         verdict = SchemaVerdict(verdict.target, is_target_live=True)
-        return PlanOutline(definition, omitted, verdict, RevertedChanges(), previous or proposal_input.target)
+        return PlanOutline(definition, omitted, verdict, reverted, previous or proposal_input.target)
     return PlanOutline(definition, omitted, verdict, reverted, proposal_input.target)
 
 

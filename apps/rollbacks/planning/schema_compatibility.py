@@ -316,16 +316,12 @@ def assess_live_release(live: Deployment) -> SchemaVerdict:
     return SchemaVerdict(live.version, unknown_reason=reason, is_target_live=True, evidence=evidence)
 
 
-def list_live_migration_findings(live: Deployment) -> list[Finding]:
-    """Warn about the live release's breaking migrations, for a plan that may bring back older code without a target."""
+def describe_live_migration_risk(live: Deployment) -> str:
+    """Return the risk of the live release's breaking migrations to older code, for a plan without a target, or ""."""
     migration_ids = [migration["id"] for migration in live.migrations if migration["kind"] != ADDITIVE]
     if not migration_ids:
-        return []
-    text = (
-        f"Older code may fail against the current database: {live.version} ran {format_names(migration_ids)}, which "
-        f"{'is' if len(migration_ids) == 1 else 'are'} not additive. Reverting code does not revert a migration."
-    )
-    return [{"level": "warning", "code": "live_migrations", "text": text}]
+        return ""
+    return f"Older code may fail against the current database, which still has {format_names(migration_ids)} applied"
 
 
 def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:

@@ -21,7 +21,7 @@ register.filter("load_plan", load_plan)
 @register.simple_tag
 def find_run(approval_request: ApprovalRequest, request: Request) -> Rollback | None:
     """Return the run that the request would start or whose step it is about, if the viewer may open it."""
-    lookup = {"rollback": "pk", "step": "steps"}.get(approval_request.subject_kind)
+    lookup = {"plan": "plan", "step": "steps"}.get(approval_request.subject_kind)
     runs = Rollback.objects.visible_to(request.person)
     run = runs.filter(**{lookup: approval_request.subject_id}).first() if lookup else None
     return run if run and may(request.person, SEE_INTERNAL, run) else None

@@ -25,7 +25,7 @@ from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks import upkeep
-from apps.playbooks.definition.effects import EffectKind, Operation, predict_operations
+from apps.playbooks.definition.effects import EffectKind, Operation, may_revert_code, predict_operations
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.file_format.inputs import mark_required_inputs
 from apps.playbooks.models import Playbook
@@ -220,6 +220,7 @@ class ProposalPage:
             "other_effects": others if is_named_after_switch else [],
             "schema_verdict": schema_verdict if might_switch else None,
             "might_switch": might_switch,
+            "may_revert_code": may_revert_code(applicable),
         }
         if not is_switch:
             context |= {"also_running": [], "contrary_suggestion": None}

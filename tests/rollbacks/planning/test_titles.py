@@ -77,7 +77,6 @@ def test_title_reflects_most_severe_effect(steps: Any, kind: str, title: str, sh
     target = {"reference": "dpl_1", "version": "v2.30.4", "commit": "4be02aa"}
     plan = {"service": {"slug": "portal"}, "kind": kind, "target": target, "previous": None}
     plan["steps"] = [{**step, "position": position} for position, step in enumerate(steps, start=1)]
-    plan["keeps_release"] = WORKFLOW in steps
     run_title = build_title(plan, "Custom playbook", MELBOURNE, "Portal eu")
     assert run_title.full == title
     assert run_title.short == short

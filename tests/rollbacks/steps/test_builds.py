@@ -145,13 +145,16 @@ def test_hotfix_is_shown_to_approver_and_recorded_once(
     assert b"data-build" in client.get(run.get_absolute_url()).content
 
 
-def test_revert_warns_about_migrations_and_records_its_deployment(scenario: Scenario) -> None:
+def test_revert_requires_accepting_migrations_and_records_its_deployment(scenario: Scenario) -> None:
     scenario.bad.migrations = [{"id": "0042_drop_tokens", "kind": "destructive", "reversible": False}]
     scenario.bad.save(update_fields=["migrations"])
     scenario.incident.refresh_from_db()
     run = scenario.propose(REVERT, number="#47")
     warnings = [finding for finding in run.plan.findings if finding["level"] == "warning"]
-    assert [finding.get("code") for finding in warnings] == ["live_migrations"], warnings
+    assert warnings == []
+    assert run.approval_request.losses == [
+        "Older code may fail against the current database, which still has 0042_drop_tokens applied"
+    ]
     scenario.run(scenario.approve(run), seconds=300)
     scenario.environment.refresh_from_db()
     commit = run.steps.get(position=2).baseline["merge_commit"]
