@@ -52,6 +52,7 @@ TEAM = TEAMS[0]
 COMMANDER = "incident-commander"
 COMMANDER_EMAIL = f"{COMMANDER}@{TEAM.slug}.example"
 PLAYBOOKS_DIR = Path(__file__).parent / "playbooks"
+REFERENCE_PREFIX = f"dpl_{SERVICE.slug}"
 FLAG = "weather-forecast"
 OLD_VARIABLES = {"PUBLIC_API_URL": f"https://api.{SERVICE.slug}.example/v1"}
 MAX_OPENING_AGE = timedelta(minutes=30)  # half of the time until its approval request expires
@@ -179,7 +180,7 @@ def _deploy(environment: Environment, kind: str, author: Person) -> Deployment:
     """Reset the simulated accounts and deploy a good release, then a broken one if needed. Return the good one."""
     scenario = SCENARIOS[kind]
     now = timezone.now()
-    earlier = environment.deployments.filter(reference__startswith=f"dpl_{SERVICE.slug}").order_by("deployed_at")
+    earlier = environment.deployments.filter(reference__startswith=REFERENCE_PREFIX).order_by("deployed_at")
     past_times = list(earlier.values_list("deployed_at", flat=True))
     # Only the first releases can be backdated, and so be verified.
     new_times = [now - timedelta(seconds=1), now] if past_times else [now - timedelta(days=6), now - OUTAGE_DURATION]
@@ -252,7 +253,8 @@ def _reset_accounts(
             )
             change_environment(environment, by=SYSTEM, connections={role: connection})
             connections.check(connection, by=SYSTEM)
-    return list(simulators.run_action("vercel", "join", **params)["objects"]["deployments"])
+    deployments = simulators.run_action("vercel", "join", **params)["objects"]["deployments"]
+    return [hosted for hosted in deployments if hosted["id"].startswith(REFERENCE_PREFIX)]  # not the runs' own builds
 
 
 def _get_or_publish_playbook(slug: str, member: Person) -> Revision:

@@ -178,6 +178,7 @@ def preference_key(definition: Definition) -> tuple[int, ...]:
     )
     minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
     return (  # False sorts before True
+        predict_kinds(definition)[:1] == [EffectKind.DATA],  # "Roll back" must not default to a restore
         not is_tailored,
         recovery.data_loss != DataLoss.NEVER,
         EffectKind.RELEASE not in predict_kinds(definition),

@@ -233,7 +233,7 @@ def test_freeze_needs_one_person_and_lifting_needs_two(
     commander.post(f"/freezes/{freeze.pk}/lifting/", {"reason": "Looked"})
     requester_html, approver_html = get_text(commander.get("/freezes/")), get_text(admin.get("/freezes/"))
     assert "You cannot approve your own request" in requester_html
-    assert "data-approve>Approve</button>" in approver_html
+    assert "Approve: Lift the freeze on rollbacks for portal production" in approver_html
     approval_request = Freeze.objects.get().approval_request
     vote = {"decision": "approve", "content_hash": approval_request.content_hash}
     admin.post(f"/approvals/{approval_request.pk}/votes/", vote)
