@@ -122,7 +122,8 @@ def start(kind: str) -> Rollback:
     good_release = _deploy(environment, kind, engineer)
     environment = _get_or_create_environment(engineer)  # with its new live release
     assert environment.live is not None
-    started_at = environment.live.deployed_at
+    # The previous scenario's site may have failed until the reset, which is no part of this incident.
+    started_at = environment.live.deployed_at if scenario.breaks_site else timezone.now()
     incident = incidents.declare(
         engineer.organisation,
         by=team[COMMANDER],

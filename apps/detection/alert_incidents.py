@@ -230,7 +230,7 @@ def _activate_group(
             externally_visible=externally_visible,
         )
     else:
-        mark_affected_again(incident, environment, by=SYSTEM)
+        mark_affected_again(incident, environment, by=SYSTEM, is_alert=True)
 
     if environment.pk != incident.environment_id:
         description = ADDITIONAL_ENVIRONMENT_DESCRIPTION  # the incident's readers may not see this environment

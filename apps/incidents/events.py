@@ -32,7 +32,7 @@ ENVIRONMENT_RECOVERED = register_event_kind(
     "incident.environment_recovered", "{actor} marked {environment} as recovered"
 )
 RECOVERED = register_event_kind("incident.recovered", "{environment} recovered and is within its thresholds")
-RELAPSED = register_event_kind("incident.relapsed", "{environment} exceeded a threshold after it had recovered")
+RELAPSED = register_event_kind("incident.relapsed", "{environment} is affected again after it had recovered")
 SCOPE_EVENT_KINDS = frozenset(
     kind.name for kind in (MOVED, ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, IMPACT_CHANGED, ENVIRONMENT_RECOVERED)
 )

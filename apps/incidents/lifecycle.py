@@ -261,6 +261,8 @@ def identify(
         incident.suspect = suspect
         _record_suspect_event(events.SUSPECTED, incident, suspect, by, reason)
 
+    if incident.state == IncidentState.MONITORING:  # the fix did not work
+        recovery.withdraw_inferred(incident)
     if incident.state in (IncidentState.INVESTIGATING, IncidentState.MONITORING):
         transition(incident, IncidentState.IDENTIFIED)
         record_event(events.IDENTIFIED, incident, by=by, incident=incident)

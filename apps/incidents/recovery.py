@@ -12,7 +12,8 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Max, QuerySet
+from django.db.models import BooleanField, F, Func, Max, Q, QuerySet, Value
+from django.db.models.functions import Now
 from django.utils import timezone
 
 from apps.core.clock import database_now
@@ -21,22 +22,15 @@ from apps.core.task_isolation import load_rows, process_batch
 from apps.health import rounds
 from apps.health.error_rate import MAX_WINDOW
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents import events, scope
+from apps.incidents import events, observations, scope
 from apps.incidents.environment_status import get_firing_alerts
 from apps.incidents.models import AffectedEnvironment, Incident
+from apps.incidents.observations import Observation, get_recovery_time
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_FAILED_ROUNDS = 2  # a single one is common in a healthy service
-
-
-@dataclass(frozen=True)
-class Observation:
-    """One environment's state. `affected_at` is its latest breach or relapse, which voids any earlier recovery."""
-
-    affected_at: datetime
-    recovered_at: datetime | None = None
-    is_breached: bool = False
+OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
 
 
 @dataclass(frozen=True)
@@ -58,26 +52,37 @@ class Recovery:
 
 def get_recovery(incident: Incident) -> Recovery:
     """Return the recovery of all environments that the viewer can see. Prefetch `affected_environments` in a list."""
-    times = [_get_recovery_time(row) or incident.resolved_at for row in scope.list_affected(incident)]
-    known_times = [min(time, incident.resolved_at or time) for time in times if time]
-    recovered_at = max(incident.started_at, *known_times) if len(known_times) == len(times) else None
+    times = [_get_outage_end(row) for row in scope.list_affected(incident)]
+    recovered_at = max(incident.started_at, *filter(None, times)) if all(times) else None
     return Recovery(incident.started_at, incident.rto, recovered_at)
 
 
-def _get_recovery_time(row: AffectedEnvironment) -> datetime | None:
-    """Return when the environment was first observed or marked as recovered since it was last affected."""
-    observation = _load(row.incident, row.environment_id)
-    times = (observation.recovered_at, row.recovered_at)
-    return min((time for time in times if time and time >= observation.affected_at), default=None)
+def _get_outage_end(row: AffectedEnvironment) -> datetime | None:
+    """Return when the environment recovered. The incident's end time counts, unless it was still in breach then."""
+    incident = row.incident
+    recovered_at = get_recovery_time(row)
+    if incident.resolved_at is None:
+        return recovered_at
+    if recovered_at:
+        is_after_resolution = incident.marked_resolved_at and recovered_at > incident.marked_resolved_at
+        return recovered_at if is_after_resolution else min(recovered_at, incident.resolved_at)
+    observation = observations.load(incident, row.environment_id)
+    return None if observation.is_breached and observation.affected_at <= incident.resolved_at else incident.resolved_at
 
 
-def get_open_incidents() -> QuerySet[Incident]:
-    return Incident.objects.active()
+def get_observed_incidents() -> QuerySet[Incident]:
+    """Return the open incidents, and those that were recently resolved during a breach."""
+    breach_path = Value("$.*.is_breached ? (@ == true)")
+    has_breach = Func(
+        F("recovery_observations"), breach_path, function="jsonb_path_exists", output_field=BooleanField()
+    )
+    is_recent = Q(resolved_at__gt=Now() - OBSERVATION_AFTER_RESOLUTION, merged_into=None)
+    return Incident.objects.active() | Incident.objects.filter(is_recent, has_breach)
 
 
-@periodic_task("record recoveries", interval_seconds=5, due=[get_open_incidents])
+@periodic_task("record recoveries", interval_seconds=5, due=[get_observed_incidents])
 def record_recoveries() -> None:
-    incidents = get_open_incidents().select_related("environment").prefetch_related("affected_environments")
+    incidents = get_observed_incidents().select_related("environment").prefetch_related("affected_environments")
     process_batch(load_rows(incidents), _record_health_changes)
 
 
@@ -94,14 +99,14 @@ def _record_health_changes(incidents: Sequence[Incident]) -> None:
 def record_health(incident: Incident) -> Incident:
     """Lock and return the incident, after storing and logging any recovery or relapse that its health now shows."""
     incident = scope.lock(incident)
-    if incident.resolved_at:
+    if incident.merged_into_id:
         return incident
     rows = scope.list_affected(incident)
     healths = get_health_by_environment([row.environment for row in rows])
     for row in rows:
         if observation := _observe(row, healths[row.environment_id]):
-            is_relapse = _get_recovery_time(row) is not None
-            _save(incident, row.environment_id, observation)
+            is_relapse = get_recovery_time(row) is not None
+            observations.save(incident, row.environment_id, observation)
             if is_relapse or observation.recovered_at:
                 kind = events.RELAPSED if is_relapse else events.RECOVERED
                 record_event(kind, row.environment, by=SYSTEM, incident=incident, environment=str(row.environment))
@@ -110,11 +115,13 @@ def record_health(incident: Incident) -> Incident:
 
 def _observe(row: AffectedEnvironment, health: Health) -> Observation | None:
     """Return the environment's new observation, or None if its health shows nothing new."""
-    stored = _load(row.incident, row.environment_id)
-    recovered_at = _get_recovery_time(row)
+    stored = observations.load(row.incident, row.environment_id)
+    recovered_at = get_recovery_time(row)
+    if row.incident.resolved_at and _get_outage_end(row):
+        return None
     if health.breaches and (recovered_at or not stored.is_breached):
         now = database_now()
-        since = max(now - MAX_WINDOW, recovered_at) if recovered_at else now - MAX_WINDOW
+        since = max(now - MAX_WINDOW, recovered_at or stored.affected_at)  # earlier failures are another outage's
         has_failed_repeatedly = len(rounds.list_failure_times(row.environment, since, now)) >= MIN_FAILED_ROUNDS
         has_other_breach = any(not breach.is_synthetic and breach.at > since for breach in health.breaches)
         return Observation(now, is_breached=True) if has_failed_repeatedly or has_other_breach else None
@@ -126,9 +133,13 @@ def _observe(row: AffectedEnvironment, health: Health) -> Observation | None:
             not measurement.is_within_threshold and measurement.at > stored.affected_at - MAX_WINDOW
             for measurement in health.measurements
         )
-        return None if is_unconfirmed else Observation(stored.affected_at, database_now())
+        return None if is_unconfirmed or _has_firing_alert(row) else Observation(stored.affected_at, database_now())
     verified_at = _find_verified_fix(row, stored.affected_at)
-    return Observation(stored.affected_at, verified_at) if verified_at else None
+    return Observation(stored.affected_at, verified_at, is_inferred=True) if verified_at else None
+
+
+def _has_firing_alert(row: AffectedEnvironment) -> bool:
+    return get_firing_alerts(row.incident).filter(environment=row.environment_id).exists()
 
 
 def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datetime | None:
@@ -141,7 +152,7 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
     runs = runs.filter(finished_at__gt=affected_at).exclude(stages__state="failed")
     fixed_at: datetime | None = runs.aggregate(at=Max("finished_at"))["at"]
-    if fixed_at is None or get_firing_alerts(row.incident).filter(environment=row.environment_id).exists():
+    if fixed_at is None or _has_firing_alert(row):
         return None
     alerts = row.incident.alerts.filter(environment=row.environment_id)
     now = database_now()
@@ -152,9 +163,18 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     return clean_rounds.order_by("at").values_list("at", flat=True).first() or now
 
 
-def withdraw(incident: Incident, environment_id: UUID) -> None:
+def withdraw(incident: Incident, environment_id: UUID, *, is_breached: bool = False) -> None:
     """Record a user's or an alert's report that the environment is affected again. The incident must be locked."""
-    _save(incident, environment_id, Observation(database_now()))
+    observations.save(incident, environment_id, Observation(database_now(), is_breached=is_breached))
+
+
+def withdraw_inferred(incident: Incident) -> None:
+    """Stop counting the runs so far as evidence of a recovery. The incident must be locked."""
+    for row in scope.list_affected(incident):
+        stored = observations.load(incident, row.environment_id)
+        is_measured = stored.is_breached or (stored.recovered_at and not stored.is_inferred)
+        if not is_measured and not row.recovered_at:
+            withdraw(incident, row.environment_id)
 
 
 def withdraw_on_reopening(incident: Incident) -> None:
@@ -169,28 +189,11 @@ def withdraw_on_reopening(incident: Incident) -> None:
 def merge_observations(duplicate: Incident, survivor: Incident, environment_id: UUID, *, is_shared: bool) -> None:
     """Give the locked survivor the later recovery of the two, unless either was affected after that."""
     sources = [duplicate, survivor] if is_shared else [duplicate]
-    observations = [_load(source, environment_id) for source in sources]
-    affected_at = max(observation.affected_at for observation in observations)
-    recovered_at = max(filter(None, (observation.recovered_at for observation in observations)), default=None)
+    stored = [observations.load(source, environment_id) for source in sources]
+    affected_at = max(observation.affected_at for observation in stored)
+    recovered_at = max(filter(None, (observation.recovered_at for observation in stored)), default=None)
+    is_inferred = any(observation.is_inferred and observation.recovered_at == recovered_at for observation in stored)
     is_breached = any(
-        observation.is_breached and not source.resolved_at
-        for source, observation in zip(sources, observations, strict=True)
+        observation.is_breached and not source.resolved_at for source, observation in zip(sources, stored, strict=True)
     )
-    _save(survivor, environment_id, Observation(affected_at, recovered_at, is_breached))
-
-
-def _load(incident: Incident, environment_id: UUID) -> Observation:
-    stored = incident.recovery_observations.get(str(environment_id))
-    if stored is None:
-        return Observation(incident.started_at)
-    recovered_at = datetime.fromisoformat(stored["recovered_at"]) if stored["recovered_at"] else None
-    return Observation(datetime.fromisoformat(stored["affected_at"]), recovered_at, stored["is_breached"])
-
-
-def _save(incident: Incident, environment_id: UUID, observation: Observation) -> None:
-    incident.recovery_observations[str(environment_id)] = {
-        "affected_at": observation.affected_at.isoformat(),
-        "recovered_at": observation.recovered_at.isoformat() if observation.recovered_at else None,
-        "is_breached": observation.is_breached,
-    }
-    incident.save(update_fields=["recovery_observations"])
+    observations.save(survivor, environment_id, Observation(affected_at, recovered_at, is_breached, is_inferred))

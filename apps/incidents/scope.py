@@ -19,7 +19,7 @@ from apps.accounts.visibility import FULL_VISIBILITY, Visibility, can_see, filte
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment, Service
-from apps.incidents import events, impact_history
+from apps.incidents import events, impact_history, observations
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
@@ -164,6 +164,7 @@ def add_environments(
         )
         if current.resolved_at:  # a correction after the fact, so it shares the primary environment's history
             impact_history.copy_environment(current, current.environment_id, environment.pk, impact)
+            observations.copy_environment(current, list_affected(current)[0], environment.pk)
         record_event(
             events.ENVIRONMENT_ADDED, environment, by=by, incident=current, environment=str(environment), impact=impact
         )

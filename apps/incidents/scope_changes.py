@@ -18,7 +18,7 @@ from apps.accounts.visibility import can_see, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.incidents import events, impact_history, recovery, scope
+from apps.incidents import events, impact_history, observations, recovery, scope
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.local_rollbacks import link_local_rollbacks
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
@@ -68,7 +68,9 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     was_recovered = row.recovered_at is not None
     is_recovered = was_recovered if change.recovered is None else change.recovered
     recovery_changed = is_recovered != was_recovered
-    if impact == row.impact and not recovery_changed:
+    is_inferred = observations.load(row.incident, row.environment_id).is_inferred
+    has_fix_failed = change.recovered is False and is_inferred and not row.incident.resolved_at
+    if impact == row.impact and not recovery_changed and not has_fix_failed:
         return
 
     incident = row.incident
@@ -89,7 +91,7 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
-    if is_affected_again:
+    if is_affected_again or has_fix_failed:
         recovery.withdraw(incident, environment.pk)
     has_just_recovered = recovery_changed and is_recovered
     event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
@@ -139,6 +141,8 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     incident.save(update_fields=["environment", "service"])
     if not was_already_affected:  # it takes over the old primary's history and, below, its current impact
         impact_history.copy_environment(incident, previous_environment.pk, environment.pk)
+        if incident.resolved_at:
+            observations.copy_environment(incident, old_primary_row, environment.pk)
     record_event(events.MOVED, environment, by=by, incident=incident, environment=str(environment))
 
     if old_primary_row.impact and not was_already_affected:
@@ -196,7 +200,12 @@ def _drop_environment(incident: Incident, environment: Environment, *, by: Actor
 
 
 @transaction.atomic
-def mark_affected_again(incident: Incident, environment: Environment, *, by: Actor) -> None:
-    """Withdraw the environment's recovery, if it had been marked as recovered."""
-    if incident.affected_environments.filter(environment=environment, recovered_at__isnull=False).exists():
+def mark_affected_again(incident: Incident, environment: Environment, *, by: Actor, is_alert: bool = False) -> None:
+    """Withdraw the environment's recovery. After an alert, an observed one returns once no alert is firing."""
+    incident = scope.lock(incident)
+    row = next((row for row in scope.list_affected(incident) if row.environment_id == environment.pk), None)
+    if row and row.recovered_at:
         set_impacts(incident, [ImpactChange(environment, recovered=False)], by=by)
+    elif row and observations.get_recovery_time(row) and not incident.resolved_at:
+        recovery.withdraw(incident, environment.pk, is_breached=is_alert)
+        record_event(events.RELAPSED, environment, by=by, incident=incident, environment=str(environment))

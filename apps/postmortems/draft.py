@@ -57,7 +57,7 @@ def _draft_summary(incident: Incident) -> str:
 def _describe_recovery(incident: Incident) -> list[str]:
     recovery = get_recovery(incident)
     if recovery.recovered_at is None:
-        return []
+        return ["Resolved before recovery."] if incident.resolved_at else []
     duration = format_duration((recovery.recovered_at - incident.started_at).total_seconds())
     verdict = "exceeding" if recovery.is_exceeded else "within"
     return [f"Recovered after {duration}, {verdict} the RTO of {format_duration(recovery.objective.total_seconds())}."]

@@ -10,6 +10,12 @@ UPDATE_PROPOSED = register_event_kind("update.proposed", "{actor} requested appr
 INCIDENT_MARKED_PRIVATE = register_event_kind(
     "incident.kept_from_public", "{actor} marked the incident as not public: {reason}"
 )
+DATA_LOSS_UPDATE_WRITTEN = register_event_kind(
+    "update.data_loss_written", "{actor} wrote an update about the data loss"
+)
+DATA_LOSS_ANNOUNCED = register_event_kind(
+    "incident.data_loss_announced", "{actor} confirmed that stakeholders were told about the data loss"
+)
 MAINTENANCE_ANNOUNCED = register_event_kind(
     "maintenance.announced", "{actor} scheduled maintenance from {since} to {until}: {title}"
 )

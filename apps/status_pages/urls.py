@@ -49,6 +49,7 @@ urlpatterns = [
     path("incidents/<uuid:pk>/updates/", updates.create_update, name="create_update"),
     path("incidents/<uuid:pk>/updates/<uuid:update_id>/", updates.edit_update, name="edit_update"),
     path("incidents/<uuid:pk>/status-page-exclusion/", updates.mark_not_public, name="mark_not_public"),
+    path("incidents/<uuid:pk>/data-loss-announcement/", updates.mark_data_loss_announced, name="data_loss_announced"),
     path("incidents/<uuid:pk>/updates/pending/", updates.pending_updates, name="pending_updates"),
     path(
         "incidents/<uuid:pk>/updates/pending/<uuid:update_id>/withdrawal/",

@@ -19,6 +19,7 @@
     if (hasTypedText(form)) return;
     form.elements.text.value = isNote ? "" : form.dataset.defaultText;
     form.elements.subject.value = ""; // the subject of a discarded template may be meant for a narrower audience
+    form.elements.announces_data_loss.value = "";
   }
 
   // A link never widens the audience of typed text; only the user's own choice in the form does.

@@ -62,6 +62,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     opening = Rollback.objects.get(service__slug=data.SCENARIO_SERVICE.slug)
     past_runs = Rollback.objects.exclude(pk=opening.pk)
     open_incidents = [open_incident, opening.incident]
+    assert open_incident.next_update_at == open_incident.declared_at + timedelta(minutes=30)
     assert open_incident.environment.live.version == "v2.31.0"
     assert open_incident.number == Incident.objects.count() - 1 == len(data.INCIDENTS) + len(data.DRILLS) + 1
     about_the_past = Notification.objects.exclude(incident__in=open_incidents)

@@ -12,10 +12,11 @@ from apps.health.models import ProbeRound
 from apps.incidents import corrections, lifecycle, merging
 from apps.incidents.models import Incident
 from apps.incidents.recovery import get_recovery, record_recoveries
-from apps.incidents.scope_changes import ImpactChange, set_impacts
+from apps.incidents.scope_changes import ImpactChange, mark_affected_again, move, set_impacts
 from apps.postmortems.draft import build_initial_content
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.chart import build_chart
+from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.metrics.history_builder import HistoryBuilder
@@ -94,6 +95,62 @@ def test_without_evidence_the_end_time_is_the_recovery(incident, ian):
     assert recovered_at(incident) == ended_at
     corrections.correct(incident, by=ian, resolved_at=ended_at + MINUTE)
     assert recovered_at(incident) == ended_at + MINUTE
+
+
+def test_resolving_during_a_breach_is_no_recovery(incident, ian, browser_for):
+    probe(incident.environment, failed_rounds=2)
+    resolved_at = lifecycle.resolve(incident, by=ian, anyway=True).resolved_at
+    assert recovered_at(incident) is None
+    assert "Resolved before recovery" in browser_for(ian).get(incident.get_absolute_url()).text
+    assert "Resolved before recovery" in build_initial_content(reload(incident))["summary"]
+    probe(incident.environment)
+    later_recovery = recovered_at(incident)
+    assert later_recovery > resolved_at
+    probe(incident.environment, failed_rounds=2)
+    assert recovered_at(incident) == later_recovery
+
+
+def test_breach_from_before_the_incident_is_ignored(environment):
+    probe(environment, failed_rounds=2)
+    incident = IncidentFactory(environment=environment, started_at=timezone.now())
+    record_recoveries()
+    probe(environment)
+    assert recovered_at(incident) is None
+
+
+def test_alert_withdraws_the_recovery_until_it_ends(incident, monkeypatch):
+    first_recovery = recover(incident)
+    mark_affected_again(incident, incident.environment, by=SYSTEM, is_alert=True)
+    with monkeypatch.context() as patch:
+        patch.setattr("apps.incidents.recovery._has_firing_alert", lambda row: True)
+        probe(incident.environment)
+    assert recovered_at(incident) is None
+    probe(incident.environment)
+    assert recovered_at(incident) > first_recovery
+
+
+@pytest.mark.parametrize("is_marked", [True, False])
+def test_fix_that_did_not_work_is_no_recovery(environment, ian, is_marked):
+    history = HistoryBuilder(environment)
+    incident = history.incident(timezone.now() - 30 * MINUTE, lasted=None)
+    Incident.objects.update(state="monitoring")
+    history.rollback(incident, decided=1)
+    probe(environment)
+    assert recovered_at(incident)
+    if is_marked:
+        set_impacts(incident, [ImpactChange(environment, recovered=False)], by=ian)
+    else:
+        lifecycle.identify(incident, by=ian)
+    probe(environment)
+    assert recovered_at(incident) is None
+
+
+def test_correcting_the_environments_of_a_resolved_incident_keeps_its_recovery(incident, ian):
+    recovery_time = recover(incident)
+    lifecycle.resolve(incident, by=ian)
+    set_impacts(incident, [ImpactChange(EnvironmentFactory(service=incident.service, name="eu"))], by=ian)
+    move(incident, EnvironmentFactory(service=incident.service, name="us"), by=ian)
+    assert recovered_at(incident) == recovery_time
 
 
 def test_reopening_withdraws_the_recovery_although_the_probe_passes(incident, ian):

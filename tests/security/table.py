@@ -626,6 +626,7 @@ INCIDENTS = {
     "status_pages:create_update": requires(COMMUNICATE, body={"audience": "internal", "text": "We look."}),
     "status_pages:edit_update": requires(COMMUNICATE, body={"text": "We look."}),
     "status_pages:mark_not_public": requires(COMMUNICATE, body=REASON),
+    "status_pages:data_loss_announced": requires(COMMUNICATE),
     "status_pages:maintenance": requires(COMMUNICATE),
     "status_pages:edit_maintenance": requires(COMMUNICATE),
     "status_pages:cancel_maintenance": requires(COMMUNICATE),

@@ -21,6 +21,7 @@ from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.incidents.factories import create_live_deployment
+from tests.metrics.history_builder import HistoryBuilder
 
 
 def reload_incident(incident):
@@ -157,8 +158,7 @@ def list_milestone_names(incident, **options):
 
 
 def record_run_events(incident, *kinds):
-    """Record the events of one run. Any model instance can stand in for the run as their subject."""
-    run = Incident(organisation=incident.organisation)
+    run = HistoryBuilder(incident.environment).rollback(incident)
     details = dict.fromkeys(("title", "reason", "summary", "ahead", "name", "position"), "canary")
     with transaction.atomic():
         for kind in kinds:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 from django.urls import reverse
 
-from apps.incidents import lifecycle
+from apps.accounts.visibility import Visibility
+from apps.incidents import lifecycle, merging, scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.rollbacks.interventions import requests
@@ -16,9 +18,12 @@ from apps.status_pages.updates.data_loss import TEMPLATE_NAME, draft_data_loss_u
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import render_template
+from apps.status_pages.updates.milestones import list_runs
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
+from tests.metrics.history_builder import HistoryBuilder
 from tests.rollbacks.conftest import scenario
 
 __all__ = ["scenario"]
@@ -42,7 +47,7 @@ def test_only_a_release_switch_is_called_a_rollback():
     assert {operation.kind for operation in Operation if OPERATIONS.get(operation) == ROLLBACK} == {EffectKind.RELEASE}
 
 
-def test_manual_restore_is_progress_and_prompts_until_a_person_posts(scenario, browser_for):
+def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scenario, browser_for):
     incident, browser = scenario.incident, browser_for(scenario.rae)
     scenario.ava = PersonFactory(organisation=scenario.organisation, roles=["cto"])
     scenario.cleo = PersonFactory(organisation=scenario.organisation, roles=["security-specialist"])
@@ -70,9 +75,40 @@ def test_manual_restore_is_progress_and_prompts_until_a_person_posts(scenario, b
     incident = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
     consume_events()
     assert incident.updates.get(phase="resolved").author is None
-    post_update(incident, by=scenario.rae, audience="internal", text="Done.")
-    post_update(incident, by=scenario.rae, audience="stakeholder", text=render_template(incident, TEMPLATE_NAME).text)
+    post_update(incident, by=scenario.rae, audience="stakeholder", text="All is well.")
+    update_url = reverse("status_pages:create_update", args=[incident.pk])
+    page = browser.get(update_url, {"template": TEMPLATE_NAME})
+    assert 'type="hidden" name="announces_data_loss" value="True"' in page.text
+    draft = page.context["form"].initial
+    browser.post(update_url, {**draft, "audience": "internal"})
+    assert draft_data_loss_update(incident)
+
+    with transaction.atomic():
+        told_url = reverse("status_pages:data_loss_announced", args=[incident.pk])
+        assert "Already told" in browser.get(told_url).text
+        browser.post(told_url)
+        assert draft_data_loss_update(incident) == ""
+        transaction.set_rollback(True)
+    browser.post(update_url, draft)
     assert "data-loss-prompt" not in browser.get(incident.get_absolute_url()).text
+    assert render_template(lifecycle.reopen(incident, by=scenario.rae, reason="Again"), TEMPLATE_NAME).text
+
+
+@pytest.mark.parametrize("kind", ["production", "staging"])
+def test_runs_in_hidden_or_non_production_environments_are_not_described(incident, kind):
+    other = EnvironmentFactory(service=incident.service, name="other", kind=kind)
+    run = HistoryBuilder(other).rollback(incident)
+    assert list_runs(incident) == ([run] if kind == "production" else [])
+    assert list_runs(scope.for_viewer(incident, Visibility(environments=frozenset({incident.environment_id})))) == []
+
+
+def test_merge_keeps_a_promised_deadline_over_a_default_one(incident, ian):
+    duplicate = IncidentFactory(environment=incident.environment, severity="P0")
+    consume_events()
+    duplicate.refresh_from_db()
+    update = post_update(incident, by=ian, audience="stakeholder", text="One", next_update_minutes=120)
+    assert duplicate.next_update_at < update.next_update_at
+    assert merging.merge(duplicate, incident, by=ian).next_update_at == update.next_update_at
 
 
 @pytest.mark.parametrize(("severity", "minutes"), [("P0", 15), ("P2", 60)])

@@ -191,7 +191,8 @@ class IncidentResponse(IncidentSummaryResponse):
     suspects: list[IncidentSuspect] = Field(description="Most likely first.")
     error_percent: float | None = Field(description="The current error rate. Null without a recent measurement.")
     recovered_at: PreciseTimestamp | None = Field(
-        description="When the service recovered, which decides whether the RTO was met. Null for a merged duplicate."
+        description="When the service recovered, which decides whether the RTO was met. Null until then, even if the "
+        "incident was resolved, and for a merged duplicate."
     )
     merged_from: list[str] = Field(description="The references of the duplicates that were merged into it.")
     merge_suggestions: list[IncidentMergeSuggestion] = Field(description="Possible duplicates, most severe first.")

@@ -22,9 +22,9 @@ def public_update_waiver(incident: Incident) -> object:
 
 @register.inclusion_tag("status_pages/_data_loss_prompt.html")
 def data_loss_prompt(incident: Incident | None, person: Person) -> dict[str, object]:
-    """Ask someone who may write to stakeholders to tell them of lost data, until an update has been posted."""
+    """Ask someone who may write to stakeholders to tell them of lost data, until it is announced."""
     incident = incident and (incident.merged_into or incident)
-    if incident is None or not may_write_update(person, incident):
+    if incident is None or incident.closed_at or not may_write_update(person, incident):
         return {}
     return {
         "incident": incident,

@@ -5,8 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
+from django.db import transaction
+from django.db.models import Q
+
+from apps.accounts.actors import Principal
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents import scope
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
@@ -16,9 +21,12 @@ from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.effects import format_moment
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.status_pages.updates.posting import get_updates
+from apps.status_pages import events
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.updates.posting import get_updates, lock_incident
 from apps.status_pages.updates.run_status import with_plans
-from apps.timeline.models import Visibility
+from apps.timeline.audit_log import record_event
+from apps.timeline.models import Event, Visibility
 
 TEMPLATE_NAME = "Data loss in this incident"
 SUBJECT = "Some recent changes may be missing"
@@ -33,16 +41,32 @@ class DataLoss:
     is_verified_restore: bool
 
 
-def draft_data_loss_update(incident: Incident) -> str:
-    """Return a draft about the losses that no one has posted an external update since, or "" if there are none."""
+def draft_data_loss_update(incident: Incident, *, include_announced: bool = False) -> str:
+    """Return a draft about the losses that stakeholders have not been told about, or "" if there are none."""
     runs = with_plans(scope.get_runs_with_duplicates(incident)).select_related("environment").exclude(approved_at=None)
     losses = [loss for run in runs if run.environment.is_production and (loss := _find_loss(run))]
-    if not losses:
-        return ""
-    updates = get_updates(incident).exclude(audience=Visibility.INTERNAL).filter(is_automatic=False)
-    updated_at = updates.values_list("created_at", flat=True).first()
-    unannounced = [loss for loss in losses if updated_at is None or updated_at < loss.until]
-    return " ".join(dict.fromkeys(_describe(loss, incident) for loss in unannounced))
+    if losses and not include_announced and (announced_at := _find_last_announcement(incident)):
+        losses = [loss for loss in losses if announced_at < loss.until]
+    return " ".join(dict.fromkeys(_describe(loss, incident) for loss in losses))
+
+
+@transaction.atomic
+def mark_announced(incident: Incident, *, by: Principal) -> None:
+    """Record that stakeholders were told about the losses so far in another way. Idempotent. Raises ForbiddenError."""
+    lock_incident(incident.pk, incident.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    if draft_data_loss_update(incident):
+        record_event(events.DATA_LOSS_ANNOUNCED, incident, by=by, incident=incident)
+
+
+def _find_last_announcement(incident: Incident) -> datetime | None:
+    """An update from the draft counts once it is published. Its event names the update or its approval request."""
+    published = get_updates(incident).exclude(audience=Visibility.INTERNAL).values_list("pk", "approval_request")
+    subject_ids = [str(pk) for ids in published for pk in ids if pk]
+    is_published = Q(kind=events.DATA_LOSS_UPDATE_WRITTEN.name, subject_id__in=subject_ids)
+    announcements = Event.objects.filter(is_published | Q(kind=events.DATA_LOSS_ANNOUNCED.name))
+    times = announcements.filter(build_incident_filter(incident.pk)).values_list("occurred_at", flat=True)
+    return max(times, default=None)
 
 
 def _find_loss(run: Rollback) -> DataLoss | None:

@@ -73,6 +73,7 @@ class UpdateForm(forms.Form):
         max_length=80,
         help_text="Team updates only. Leave blank to post only to the timeline.",
     )
+    announces_data_loss = forms.BooleanField(required=False, widget=forms.HiddenInput)  # set by the draft
 
 
 class ComposerForm(UpdateForm):

@@ -37,7 +37,7 @@ NARROWEST_FIRST: list[str] = [Visibility.INTERNAL, Visibility.STAKEHOLDER, Visib
 
 @transaction.atomic
 def post_to_audiences(
-    incident: Incident, audiences: Collection[str], *, by: Principal, **fields: Any
+    incident: Incident, audiences: Collection[str], *, by: Principal, announces_data_loss: bool = False, **fields: Any
 ) -> Update | ApprovalRequest:
     """Post one text to all of the audiences or to none, like `post_update`. Return the outcome for the widest.
 
@@ -51,7 +51,10 @@ def post_to_audiences(
     has_team_copy = Visibility.INTERNAL in audiences and widest != Visibility.INTERNAL
     if has_team_copy:
         post_update(incident, by=by, audience=Visibility.INTERNAL, **fields)
-    return post_update(incident, by=by, audience=widest, has_team_copy=has_team_copy, **fields)
+    outcome = post_update(incident, by=by, audience=widest, has_team_copy=has_team_copy, **fields)
+    if announces_data_loss:
+        record_event(events.DATA_LOSS_UPDATE_WRITTEN, outcome, by=by, incident=incident)
+    return outcome
 
 
 @transaction.atomic

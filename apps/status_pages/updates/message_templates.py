@@ -56,7 +56,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     """Return the message templates of the playbooks used by the incident's runs, newest run first.
 
     If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
-    A draft about any unannounced data loss comes first.
+    A draft about any data loss comes first, until the incident is resolved and the loss has been announced.
     """
     runs = with_plans(scope.get_runs_with_duplicates(incident))
     runs = runs.select_related("revision", "target", "previous", "requester")
@@ -71,7 +71,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
         for definition in _iter_published_definitions(incident):
             if may_roll_back or EffectKind.RELEASE not in predict_kinds(definition):
                 _add_templates(templates, definition, variables)
-    if latest_runs and (text := data_loss.draft_data_loss_update(incident)):
+    if latest_runs and (text := data_loss.draft_data_loss_update(incident, include_announced=not incident.resolved_at)):
         draft = MessageTemplate(data_loss.TEMPLATE_NAME, Visibility.STAKEHOLDER, text, None, subject=data_loss.SUBJECT)
         return [draft, *templates.values()]
     return list(templates.values())

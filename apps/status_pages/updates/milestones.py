@@ -14,7 +14,10 @@ from typing import NamedTuple
 
 from django.db.models import Q
 
+from apps.accounts.visibility import filter_by_visibility
+from apps.deployments.environment_kinds import non_production_filter
 from apps.incidents import events as incident_events
+from apps.incidents import scope
 from apps.incidents.duplicates import get_with_duplicates
 from apps.incidents.models import Incident
 from apps.rollbacks import events as run_events
@@ -110,11 +113,16 @@ class Milestone:
 
 
 def list_runs(incident: Incident, *, include_duplicates: bool = False) -> list[Rollback]:
-    """`include_duplicates` adds the runs of duplicates that have the same environment, and so the same readers."""
+    """Return the runs that the reader can see. Non-production runs say nothing about a production incident.
+
+    `include_duplicates` adds the runs of duplicates that have the same environment, and so the same readers.
+    """
     condition = Q(incident=incident)
     if include_duplicates:
         condition = Q(incident__in=get_with_duplicates(incident.pk).filter(environment=incident.environment_id))
-    return list(with_plans(Rollback.objects.filter(condition)))
+    if incident.environment.is_production:
+        condition &= ~non_production_filter("environment__")
+    return list(with_plans(filter_by_visibility(Rollback.objects.filter(condition), incident.viewer_visibility)))
 
 
 def list_milestones(
@@ -128,7 +136,8 @@ def list_milestones(
     incident_filter = Q(incident__in={incident.pk, *(run.incident_id for run in runs)})
     kind_filter = Q(incident=incident, kind__in=INCIDENT_MILESTONES)  # never the state changes of a duplicate
     if include_runs:
-        kind_filter |= Q(kind__in=RUN_MILESTONES | GROUP_MILESTONES)
+        subject_ids = {str(pk) for run in runs for pk in (run.pk, run.group_id) if pk}
+        kind_filter |= Q(kind__in=RUN_MILESTONES | GROUP_MILESTONES, subject_id__in=subject_ids)
     events = Event.objects.filter(incident_filter, kind_filter).order_by("id")
 
     runs_by_subject = defaultdict(list)
@@ -163,7 +172,7 @@ def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_r
     """
     assert duplicate.merged_at is not None
     own = list_milestones(duplicate, include_runs=include_runs)
-    inherited = list_milestones(survivor, include_runs=include_runs)
+    inherited = list_milestones(scope.for_viewer(survivor, duplicate.viewer_visibility), include_runs=include_runs)
     milestones = [milestone for milestone in own if milestone.name not in RESOLUTIONS]
     milestones.append(Milestone(number=0, name="merged", created_at=duplicate.merged_at))
     milestones += [milestone for milestone in inherited if milestone.created_at >= duplicate.merged_at]

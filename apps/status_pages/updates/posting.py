@@ -128,8 +128,19 @@ def get_updates(incident: Incident) -> QuerySet[Update]:
 
 
 def transfer_update_deadline(duplicate: Incident, survivor: Incident) -> None:
-    """Give the survivor the earlier deadline, because the duplicate's readers still expect their next update."""
+    """Give the survivor the earlier deadline, because the duplicate's readers still expect their next update.
+
+    The default deadline for a first update was promised to no one, and is dropped if the survivor has had an update.
+    """
     if duplicate.next_update_at is None:
+        return
+    updates = Update.objects.filter(build_incident_filter(survivor.pk) | build_incident_filter(duplicate.pk))
+    external_updates = updates.exclude(audience=Visibility.INTERNAL)
+    is_promised = (
+        external_updates.filter(next_update_at=duplicate.next_update_at).exists()
+        or duplicate.events.filter(kind=events.UPDATE_DEADLINE_SET.name).exists()
+    )
+    if not is_promised and external_updates.filter(incident=survivor).exists():
         return
     is_due_later = Q(next_update_at=None) | Q(next_update_at__gt=duplicate.next_update_at)
     Incident.objects.filter(is_due_later, pk=survivor.pk).update(next_update_at=duplicate.next_update_at)

@@ -31,11 +31,14 @@ def get_noun(runs: Iterable[Rollback]) -> str:
 
 
 def describe_phase(incident: Incident, runs: Sequence[Rollback] | None = None) -> str:
-    """Describe the incident's phase by what its active runs do, or by what its latest run is verified to have done."""
+    """Describe the incident's phase by what its active runs do, or by what its latest run is verified to have done.
+
+    `runs` defaults to those in the primary environment, which every reader of the incident can see.
+    """
     phase = IncidentState(incident.state)
     if runs is None:
         is_recovering = phase in (IncidentState.ROLLING_BACK, IncidentState.MONITORING)
-        runs = list(with_plans(incident.rollbacks.all())) if is_recovering else []
+        runs = list(with_plans(incident.rollbacks.filter(environment=incident.environment_id))) if is_recovering else []
     effects = [effect for run in runs if run.state in ACTIVE_STATES for effect in get_planned_effects(run).main]
     if effects and phase != IncidentState.RESOLVED:  # a hotfix runs in any phase
         return _join(_get_text(effect).ongoing for effect in effects) or PHASES[IncidentState.ROLLING_BACK]

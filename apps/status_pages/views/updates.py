@@ -22,7 +22,7 @@ from apps.status_pages.models import PendingUpdate
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live
 from apps.status_pages.subscribers import subscriptions
-from apps.status_pages.updates import approval, corrections, lifecycle, unannounced_incidents
+from apps.status_pages.updates import approval, corrections, data_loss, lifecycle, unannounced_incidents
 from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.forms import CorrectionForm
@@ -128,6 +128,18 @@ def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
     return redirect(incident)
 
 
+@require_http_methods(["GET", "POST"])
+def mark_data_loss_announced(request: Request, pk: UUID) -> HttpResponse:
+    """Ask for confirmation that stakeholders were told about the data loss, and record it."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    if request.method == "POST":
+        data_loss.mark_announced(incident, by=request.person)
+        return redirect(incident)
+    context = {"draft": data_loss.draft_data_loss_update(incident, include_announced=True)}
+    return render_incident_page(request, "status_pages/data_loss_announced.html", incident, context)
+
+
 @require_GET
 def pending_updates(request: Request, pk: UUID) -> HttpResponse:
     """List the incident's updates that are pending approval. Their authors can withdraw them."""
@@ -178,4 +190,5 @@ def get_template_values(template: MessageTemplate) -> dict[str, str]:
         "text": template.text,
         "next_update_minutes": next_update_minutes,
         "channel": template.channel,
+        "announces_data_loss": str(template.name == data_loss.TEMPLATE_NAME),
     }
