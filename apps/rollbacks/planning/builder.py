@@ -168,25 +168,20 @@ def build_draft(
     """Add the losses and approvers to fully planned steps, and extend `findings`. Raises `ApplicationError`."""
     environment = proposal_input.environment
     definition = outline.definition
-    schema_verdict = outline.schema_verdict
     placeholder_values = build_placeholder_values(proposal_input)
     zone = get_organisation_time_zone(proposal_input.requester.organisation)
     localise_loss_previews(steps, zone)
-    repair_step.describe_repair_step(steps, schema_verdict)
-    moves_traffic = any(step.get("serves_traffic") for step in steps)
-    warnings = skipped_check_warnings(environment, outline.skipped_checks, moves_traffic=moves_traffic)
+    repair_step.describe_repair_step(steps, outline.schema_verdict)
     production_roles = get_production_roles(environment)  # the connection roles, like "hosting", that reach production
     changes_production = has_changing_step(steps, production_roles)
     if changes_production:
         reject_drill_playbook(definition, environment)
-        warnings += explain_production_impact(environment, steps)
-    findings += [{"level": "warning", "text": text} for text in warnings]
-    findings += outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
+    findings += _list_findings(environment, outline, steps, changes_production=changes_production)
 
     assessments = proposal_input.list_assessments(reaches_production=changes_production)
     assign_step_approvers(definition, steps, environment, proposal_input.incident, production_roles, assessments)
     applicable_steps.validate_toggles(steps)
-    schema_verdict = replace(schema_verdict, steps=find_database_steps(steps))
+    schema_verdict = replace(outline.schema_verdict, steps=find_database_steps(steps))
     schema_risk = _describe_schema_risk(proposal_input, outline, schema_verdict)
     losses = _collect_losses(definition, outline.reverted, steps, placeholder_values, schema_risk)
     is_destructive = any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
@@ -211,7 +206,6 @@ def build_draft(
     if definition.kind == "rollback" and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
     _add_playbook_sections(document, environment, outline, placeholder_values)
-    effects = derive_effects(document, zone)
     canonical = to_canonical_json(document)
     observations = group_observations(provider_reads)
     return PlanDraft(
@@ -222,7 +216,7 @@ def build_draft(
         steps,
         findings,
         observations,
-        effects,
+        derive_effects(document, zone),
         outline.effective_target,
     )
 
@@ -237,6 +231,18 @@ def _add_playbook_sections(
         document["verification"] = stage_specs
     if outline.definition.if_it_fails:
         document["if_it_fails"] = outline.definition.if_it_fails
+
+
+def _list_findings(
+    environment: Environment, outline: PlanOutline, steps: list[StepSpec], *, changes_production: bool
+) -> list[Finding]:
+    """Return the warnings about skipped checks, shared production resources and the database schema."""
+    moves_traffic = any(step.get("serves_traffic") for step in steps)
+    warnings = skipped_check_warnings(environment, outline.skipped_checks, moves_traffic=moves_traffic)
+    if changes_production:
+        warnings += explain_production_impact(environment, steps)
+    findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
+    return findings + outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
 
 
 def _describe_schema_risk(proposal_input: ProposalInput, outline: PlanOutline, verdict: SchemaVerdict) -> str:
