@@ -57,7 +57,7 @@ FLAG = "weather-forecast"
 OLD_VARIABLES = {"PUBLIC_API_URL": f"https://api.{SERVICE.slug}.example/v1"}
 MAX_OPENING_AGE = timedelta(minutes=30)  # half of the time until its approval request expires
 MAX_CANCELLATION_SECONDS = 10
-OUTAGE_DURATION = timedelta(minutes=20)  # longer than the main service's, which stays the default in forms
+OUTAGE_DURATION = timedelta(minutes=20)  # longer than the main service's, so that dry runs default to that
 
 
 @dataclass(frozen=True)
@@ -72,12 +72,12 @@ class Scenario:
 
 
 SCENARIOS = {  # by kind of effect
-    "release": Scenario("Roll back a release", "Call sheets do not load", "instant-rollback", breaks_site=True),
-    "flags": Scenario("Turn off a feature", "Call sheets show the wrong weather", "callsheets-flags", ("flags",)),
-    "data": Scenario("Restore data", "An import overwrote call times", "callsheets-restore", ("database",)),
-    "configuration": Scenario("Revert a variable", "Call sheets show no crew contacts", "callsheets-variable"),
-    "build": Scenario("Ship a hotfix", "Call sheets do not open", "callsheets-hotfix", ("code",), breaks_site=True),
-    "other": Scenario("Clear a cache", "Call sheets show old call times", "callsheets-cache", ("cache",)),
+    "release": Scenario("Roll back a release", "Shot lists do not load", "instant-rollback", breaks_site=True),
+    "flags": Scenario("Turn off a feature", "Shot lists show the wrong weather", "shotlists-flags", ("flags",)),
+    "data": Scenario("Restore data", "An import overwrote call times", "shotlists-restore", ("database",)),
+    "configuration": Scenario("Revert a variable", "Shot lists show no crew contacts", "shotlists-variable"),
+    "build": Scenario("Ship a hotfix", "Shot lists do not open", "shotlists-hotfix", ("code",), breaks_site=True),
+    "other": Scenario("Clear a cache", "Shot lists show old call times", "shotlists-cache", ("cache",)),
 }
 
 
@@ -225,7 +225,7 @@ def _describe_release(index: int, deployed_at: datetime, author: Person) -> dict
         "commit": sha256(version.encode()).hexdigest()[:7],
         "author": author.name,
         "age": (timezone.now() - deployed_at).total_seconds(),
-        "message": "Change the call sheet layout",
+        "message": "Change the shot list layout",
     }
 
 

@@ -77,7 +77,8 @@ SERVICES = (
     ServiceSpec("uploads", "Uploads API", "Editors who upload footage and exports", 120, ("/",)),
 )
 
-SCENARIO_SERVICE = ServiceSpec("callsheets", "Call sheets", "Crews on a shoot", 60, ("/api/health",))
+# Its name sorts after the main service's, which forms therefore preselect.
+SCENARIO_SERVICE = ServiceSpec("shotlists", "Shot lists", "Crews on a shoot", 60, ("/api/health",))
 
 REGIONS = (
     Region("uploads", "eu", 41),

@@ -1,10 +1,10 @@
 version: 1
-slug: callsheets-hotfix
-name: Call sheets hotfix
+slug: shotlists-hotfix
+name: Shot lists hotfix
 summary: Branches from production, tests and builds a fix, and promotes it after two approvals.
 owner: Reliability Partner
 keeps_release: true
-applies_to: {services: [callsheets]}
+applies_to: {services: [shotlists]}
 kind: forward
 approvals: {all_of: [incident-commander], due_minutes: 15}
 steps:

@@ -1,10 +1,10 @@
 version: 1
-slug: callsheets-flags
-name: Call sheets feature off
+slug: shotlists-flags
+name: Shot lists feature off
 summary: Turns off the feature flags of the live release.
 owner: Reliability Partner
 keeps_release: true
-applies_to: {services: [callsheets]}
+applies_to: {services: [shotlists]}
 approvals: {all_of: [incident-commander], due_minutes: 5}
 steps:
   - name: Turn off the release's feature flags

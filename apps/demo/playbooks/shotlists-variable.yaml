@@ -1,10 +1,10 @@
 version: 1
-slug: callsheets-variable
-name: Call sheets variable rollback
+slug: shotlists-variable
+name: Shot lists variable rollback
 summary: Restores the previous value of one environment variable and rebuilds.
 owner: Reliability Partner
 keeps_release: true
-applies_to: {services: [callsheets]}
+applies_to: {services: [shotlists]}
 approvals: {all_of: [incident-commander], due_minutes: 5}
 inputs:
   variable: {title: Environment variable name, default: PUBLIC_API_URL}

@@ -1,10 +1,10 @@
 version: 1
-slug: callsheets-restore
-name: Call sheets database restore
+slug: shotlists-restore
+name: Shot lists database restore
 summary: Restores the database to a point in time, and keeps the previous state.
 owner: Reliability Partner
 keeps_release: true
-applies_to: {services: [callsheets]}
+applies_to: {services: [shotlists]}
 recovery: {scope: data, data_loss: always}
 approvals: {all_of: [founder], due_minutes: 15}
 inputs:

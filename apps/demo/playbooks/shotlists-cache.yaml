@@ -1,10 +1,10 @@
 version: 1
-slug: callsheets-cache
-name: Call sheets cache purge
+slug: shotlists-cache
+name: Shot lists cache purge
 summary: Deletes the cached pages, so that they are rendered again.
 owner: Reliability Partner
 keeps_release: true
-applies_to: {services: [callsheets]}
+applies_to: {services: [shotlists]}
 approvals: {all_of: [incident-commander], due_minutes: 5}
 steps:
   - name: Clear cached pages
