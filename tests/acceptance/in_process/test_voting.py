@@ -81,7 +81,7 @@ def test_data_loss_must_be_accepted_and_service_name_confirmed(world: World) -> 
     losses = ["Sessions are lost", "Orders since noon are lost"]
     world.vercel.live = FIX_RELEASE
     world.register(FIX_RELEASE, 0, losses=losses)
-    rollback = world.propose("only-flags", target=GOOD_RELEASE)
+    rollback = world.propose("only-hosting", target=GOOD_RELEASE)
     assert rollback["losses"] == losses
     founder, success_lead = world.people.founder, world.people.success_lead
     # Every loss must be listed in `accepts`, and `confirm` must be the service's slug.
