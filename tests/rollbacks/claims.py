@@ -25,7 +25,7 @@ RELEASE_CLAIM = re.compile(
 )
 STAKEHOLDER_RELEASE_CLAIM = re.compile(r"(?i)\broll(?:ed|ing) back\b")
 RESULT_WORDS = {
-    "release": r"Rolled (back|forward)|is healthy on|\(completed, not verified\)",
+    "release": r"Rolled back|Live now v|is healthy on|\(completed, not verified\)",
     "flags": r"Turned off",
     "data": r"Restored data to \d",
     "configuration": r"Reverted [A-Z_]+",
