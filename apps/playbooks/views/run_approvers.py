@@ -19,8 +19,11 @@ from apps.playbooks.models import Revision
 
 def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> list[PolicyDecision]:
     """Return who must approve each revision at its severity, in the production environment that a dry run suggests."""
-    visible = Environment.objects.visible_to(person).filter(kind=PRODUCTION, archived_at=None).select_related("service")
-    environments = list(visible.order_by(F("live__deployed_at").desc(nulls_last=True), "service__name", "name"))
+    production = Environment.objects.filter(organisation=person.organisation_id, kind=PRODUCTION, archived_at=None)
+    production = production.select_related("service")
+    production = production.order_by(F("live__deployed_at").desc(nulls_last=True), "service__name", "name")
+    # Only the required roles are shown, so a person who sees no production environment may get another's.
+    environments = list(production.visible_to(person)) or list(production)
     cases = []
     for revision, severity in runs:
         definition = get_definition(revision)
@@ -34,7 +37,7 @@ def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> li
             procedure=definition.slug,
             scopes=get_environment_scopes(environment) if environment else (),
             impacts=get_playbook_impacts(definition, get_installed_catalogue()),
-            changes_production=True,
+            changes_production=environment is not None,
         )
         cases.append((situation, build_playbook_rule(definition, revision.number, severity)))
     return evaluate_situations(person.organisation_id, cases)
