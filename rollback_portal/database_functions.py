@@ -22,7 +22,6 @@ DECLARING_MODULES = (
     "apps.releases.targets.eligibility",
     "apps.releases.targets.staleness",
     "apps.getting_started.stages",
-    "apps.rollbacks.progress.chart",
 )
 EXISTING_NAMES_SQL = "SELECT proname FROM pg_proc WHERE proname = ANY(%s) AND pg_function_is_visible(oid)"
 

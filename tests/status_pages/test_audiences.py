@@ -72,16 +72,16 @@ def test_approved_resolution_is_not_attributed_to_the_resolver(incident, ian, cl
 def test_standing_subscription_covers_later_visible_incidents_once(organisation, environment, stella, browser_for):
     for _ in range(2):
         response = browser_for(stella).post(reverse("status_pages:follow_all"), follow=True)
-    standing = Subscription.objects.get()
-    assert get_subscription_token(standing) in response.text
+    to_all = Subscription.objects.get()
+    assert get_subscription_token(to_all) in response.text
     subscriptions.follow_incident(None, by=PersonFactory(organisation=organisation, roles=[]))
     [public] = create_subscriptions(organisation, stella.email)
 
     incident = IncidentFactory(environment=environment)
-    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [standing], [standing]]
+    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [to_all], [to_all]]
     single = subscriptions.follow_incident(incident, by=stella)
     assert list_followers(incident, "stakeholder") == [single]
 
-    for subscription in (single, standing):
+    for subscription in (single, to_all):
         subscriptions.unsubscribe(get_subscription_token(subscription))
     assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], [public]]

@@ -53,11 +53,11 @@ def incident_history(request: Request) -> HttpResponse:
 def subscription_options(request: Request) -> HttpResponse:
     """Offer emails about all incidents or one that is open, and the public status page's subscriptions."""
     subscriptions = Subscription.objects.filter(person=request.person, paused_at=None)
-    standing = subscriptions.filter(incident=None).first()
+    to_all_incidents = subscriptions.filter(incident=None).first()
     context = {
         "status_page": StatusPage.objects.filter(organisation=request.organisation).first(),
         "incidents": get_incidents(request.organisation, get_visibility(request.person)).active(),
-        "standing_url": get_subscription_url(standing) if standing else "",
+        "standing_url": get_subscription_url(to_all_incidents) if to_all_incidents else "",
         "subscribed_ids": set(subscriptions.values_list("incident_id", flat=True)),
     }
     return render(request, "status_pages/subscription_options.html", context)
