@@ -170,3 +170,13 @@ def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
     with pytest.raises(DatabaseError, match="Production changes require approval"):
         scenario.start(proposals.propose(proposal_input, forged_draft))
     assert scenario.start(proposals.propose(replace(proposal_input, rollback_id=new_id()), draft)).state == "queued"
+
+
+def test_waiver_does_not_cover_reverting_a_variable(scenario: Scenario) -> None:
+    create_start_rule(scenario, name="P1 starts at once", severities=["P1"])
+    step = "{name: Revert, use: hosting.roll_back_variable, with: {variable: SHARE_SIGNING_KEY_ID}}"
+    playbook = f"{NO_APPROVAL_PLAYBOOK.partition('  - ')[0]}  - {step}\n"
+    _, draft = proposals.prepare(
+        scenario.incident, by=scenario.rae, revision=scenario.publish(playbook), target=scenario.good, inputs={}
+    )
+    assert not draft.policy_decision.needs_no_approval

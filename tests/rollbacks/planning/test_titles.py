@@ -87,3 +87,14 @@ def test_long_title_is_shortened_before_the_environment() -> None:
     title = build_title(plan, "x" * 400, MELBOURNE, "Portal eu").full
     assert len(title) == 300
     assert title.endswith("x on Portal eu")
+
+
+@pytest.mark.parametrize(
+    ("assumes_switch", "title"), [(False, "Restart on Portal eu"), (True, "Roll back Portal eu to v2")]
+)
+def test_workflow_is_a_rollback_only_if_the_plan_assumes_so(assumes_switch: bool, title: str) -> None:
+    target = {"id": "2", "reference": "dpl_1", "version": "v2", "commit": "4be02aa"}
+    plan = {"kind": "rollback", "target": target, "previous": {"id": "3"}, "steps": [{**WORKFLOW, "position": 1}]}
+    if assumes_switch:
+        plan["assumes_switch"] = True
+    assert build_title(plan, "Restart", MELBOURNE, "Portal eu").full == title
