@@ -9,7 +9,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment
+from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.releases.targets.candidates import list_targets
+from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
@@ -51,7 +53,7 @@ def list_alternatives(
     if rollback.kind != "rollback" or rollback.approved_at is not None:
         return []  # only a rollback that still awaits approval is compared
     alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at)]
-    if flags_only := _describe_flags_only(plan):
+    if flags_only := _describe_flags_only(rollback, plan):
         alternatives.append(flags_only)
     if older_target := _find_older_target(rollback):
         alternatives.append(_describe_older_target(rollback, older_target, plan, duration))
@@ -76,14 +78,15 @@ def _describe_current_plan(
     )
 
 
-def _describe_flags_only(plan: PlanDocument) -> Alternative | None:
-    """Return the option of only turning off the release's flags, if the plan does that and also switches traffic."""
-    action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
-    flag_steps = [step for step in action_steps if step.get("role") == "flags" and not is_irreversible(step)]
-    switches_traffic = any(step.get("serves_traffic") for step in plan["steps"])
-    if not flag_steps or not switches_traffic:
+def _describe_flags_only(rollback: Rollback, plan: PlanDocument) -> Alternative | None:
+    """Return the option of only turning off the flags that the plan leaves off, if it can do so without data loss."""
+    effect = get_planned_effects(rollback).find(EffectKind.FLAGS)
+    if effect is None or effect.operation != Operation.TURN_OFF_FLAGS or not effect.items:
         return None
-    flag_count = sum(len(step.get("parts", [])) for step in flag_steps)  # a step has one part per flag
+    flag_steps = [step for step in plan["steps"] if step["position"] in effect.positions]
+    if any(map(is_irreversible, flag_steps)):
+        return None
+    flag_count = len(effect.items)
     noun = "flag" if flag_count == 1 else "flags"
     return Alternative(
         name=f"Only disable {flag_count} feature {noun} from this release",
