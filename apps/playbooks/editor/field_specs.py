@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
-from apps.playbooks.editor.labels import get_label
+from apps.playbooks.definition.labels import get_label
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 from apps.playbooks.file_format.schema import DURATION_SCHEMA, build_stored_schema

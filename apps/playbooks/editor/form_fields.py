@@ -12,9 +12,9 @@ from django import forms
 from apps.accounts.roles.widgets import RoleCheckboxes, RoleSelect
 from apps.core.parsing.form_fields import DurationField
 from apps.playbooks.definition.conditions import COMPARISON_FACTS, FACT_DESCRIPTIONS, Condition
+from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.field_specs import FieldSpec
-from apps.playbooks.editor.labels import get_choice_label
 from apps.providers.views.forms import LinesField, NumberField
 
 Choices = list[tuple[str, str]]

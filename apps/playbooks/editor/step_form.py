@@ -10,12 +10,12 @@ from django import forms
 from django.http import QueryDict
 
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labels import ON_FAILURE_LABELS
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, HumanStep, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.editor.field_specs import FieldSpec, get_step_specs, preserve_notation
 from apps.playbooks.editor.form_fields import AvailableChoices, ListField
 from apps.playbooks.editor.forms import VersionedForm
-from apps.playbooks.editor.labels import ON_FAILURE_LABELS
 from apps.playbooks.editor.section_form import DynamicForm
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
+from apps.playbooks.definition.labels import ON_FAILURE_LABELS
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import (
     ActionStep,
@@ -22,7 +23,6 @@ from apps.playbooks.definition.playbook import (
 )
 from apps.playbooks.editor.conversion_choices import Replacement
 from apps.playbooks.editor.drafts import Preview
-from apps.playbooks.editor.labels import ON_FAILURE_LABELS
 from apps.playbooks.file_format.difference import Difference, format_approvers
 from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.destructive_steps import is_destructive

@@ -1,4 +1,4 @@
-"""Labels and help texts for playbook fields, used on pages and in schema hints.
+"""Labels and help texts for playbook fields, used in the editor and in descriptions of changes.
 
 Plain top-level fields declare theirs in `playbook.Definition`. Keys are field names; a qualified key such as
 `checklists.title` overrides the bare name.
@@ -65,6 +65,10 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "turns_on": ("Enables", "Slug of a temporary state that a later step disables, such as maintenance."),
     "turns_off": ("Disables", "Slug of the state that an earlier step enabled."),
     "usual_seconds": ("Typical duration (seconds)", ""),
+    "gives_up_seconds": ("Timeout (seconds)", ""),
+    "evidence": ("Evidence required", ""),
+    "restores": ("Restores a database", ""),
+    "replaces": ("Original instructions", ""),
     "risk": ("Risk", ""),
     "changes": ("Effect", ""),
     "expect": ("Expected result", ""),
@@ -112,6 +116,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "id": ("Slug", "Generated from the text if left empty."),
     "losses.name": ("Slug", "Generated from the text if left empty."),
     "inputs.name": ("Slug", "Lowercase letters, digits and underscores."),
+    "inputs.kind": ("Type", ""),
     "due_business_days": ("Due within (business days)", ""),
     "items.due_minutes": ("Due within (minutes)", ""),
     "proven_by": ("Verified by step", "Step name. The item is omitted if that step succeeds."),
@@ -120,6 +125,8 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "method": ("HTTP method", ""),
     "status": ("Expected status code", "Defaults to any 2xx status."),
     "contains": ("Expected response text", ""),
+    "header": ("Expected headers", ""),
+    "json": ("Expected response fields", ""),
     "within_seconds": ("Timeout (seconds)", ""),
     "holds_minutes": ("Must keep passing for (minutes)", ""),
     "check.use": ("Provider check (instead of a URL)", ""),
