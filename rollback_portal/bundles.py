@@ -41,6 +41,7 @@ STYLESHEETS = (
     "search",
     "document",
     "editor",
+    "step-picker",
     "import-review",
 )
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
@@ -85,6 +86,7 @@ SCRIPTS = (
     "composer",
     "command-palette",
     "insert-placeholder",
+    "step-picker",
     "submit-on-change",
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.

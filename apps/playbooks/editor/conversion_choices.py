@@ -14,28 +14,11 @@ from apps.playbooks.commands.script import MAX_NEARBY_STEPS, NO_SURROUNDINGS, Ne
 from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.playbook import HumanStep, Step
-from apps.playbooks.editor.new_steps import BUILT_IN_STEPS
+from apps.playbooks.editor.new_steps import BUILT_IN_STEPS, COMMON_USES, GENERIC_PROVIDER, ROLLBACK_USE, build_call
 from apps.playbooks.file_format.field_names import to_standard_names
 from rollback_portal.sdk.contract import Risk
 
 OFFER_PREFIX = "offer:"
-ROLLBACK_USE = "hosting.rollback"
-# Listed first, in this order, if a connected provider implements them. A rollback is listed first in any case.
-COMMON_USES = (
-    ROLLBACK_USE,
-    "flags.flags_off",
-    "hosting.restart",
-    "cache.delete_prefix",
-    "code.dispatch_workflow",
-    "chat.post",
-)
-# Only values that are right for every service are prefilled. The author enters the others in the step's form.
-DEFAULT_PARAMETERS: Mapping[str, Mapping[str, str]] = {
-    ROLLBACK_USE: {"deployment": "{target.reference}"},
-    "hosting.promote": {"deployment": "{target.reference}"},
-    "flags.flags_off": {"flags": "{release.flags}"},
-}
-GENERIC_PROVIDER = "http"  # it can fill every role, so its actions are listed only where it is connected
 
 Connections = Collection[tuple[str, str]]  # (role, provider slug)
 
@@ -190,8 +173,7 @@ def _build_offer(step: HumanStep, offer: Offer) -> Replacement:
 def _build_action(step: HumanStep, use: str, implementation: ProviderAction, note: str) -> Replacement:
     """Return the option to replace a manual step with the provider action `use`, written as "<role>.<action>"."""
     title = implementation.action.title
-    parameters = {"with": dict(DEFAULT_PARAMETERS[use])} if use in DEFAULT_PARAMETERS else {}
-    steps = [{"name": title, "use": use, **parameters}]
+    steps = [{"name": title, **build_call(use)}]
     is_destructive = any(_iter_destructive_actions(steps))
     risk = _describe_risk(step, title, steps, is_destructive=is_destructive)
     return Replacement(f"use:{use}", title, note, steps, is_destructive=is_destructive, risk=risk)

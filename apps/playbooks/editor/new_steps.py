@@ -1,56 +1,133 @@
-"""The step types that can be added in the editor: built-in ones, and those that connections provide."""
+"""The step types that can be added in the editor: built-in ones, and those that providers offer."""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import cache
+from typing import NamedTuple
 from uuid import UUID
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.connection_roles import ROLES
+from apps.deployments.connection_roles import NOTIFICATION_ROLES, ROLES
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.effects import DATA_ROLES, EffectKind, StepTraits, classify_steps
+from apps.playbooks.definition.placeholders import PLACEHOLDER_TYPES
 from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text import reader
+from rollback_portal.sdk.aliases import get_standard_name
+from rollback_portal.sdk.contract import Action
 
 BUILT_IN_STEPS: dict[str, tuple[str, dict[str, object]]] = {
-    "human": (
-        "Manual step",
-        {"name": "Manual step", "manual": "Describe what to do and the expected result."},
-    ),
+    "human": ("Manual step", {"name": "Manual step", "manual": "Manual step"}),
     "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (
         "Approval gate",
         {"name": "Approve the next steps", "approvals": {"all_of": ["technical-lead"], "due_minutes": 10}},
     ),
 }
-ChoiceGroup = tuple[str, list[tuple[str, str]]]
+ROLLBACK_USE = "hosting.rollback"
+# Listed before other actions.
+COMMON_USES = (
+    ROLLBACK_USE,
+    "flags.flags_off",
+    "hosting.restart",
+    "cache.delete_prefix",
+    "code.dispatch_workflow",
+    "chat.post",
+)
+GENERIC_PROVIDER = "http"  # it can fill every role, so its actions are listed only where it is connected
+REFERENCES = tuple(f"{{{name}}}" for name in PLACEHOLDER_TYPES)
 
 
-def list_step_choices(organisation_id: UUID) -> list[ChoiceGroup]:
-    """Return `(heading, [(step_type, label)])` groups of the available steps, built-in steps first."""
-    built_in = [(step_type, label) for step_type, (label, _) in BUILT_IN_STEPS.items()]
-    return [("Built-in", built_in), *_iter_connected_choices(organisation_id)]
+class Purpose(StrEnum):
+    """The headings of the step picker, in display order."""
+
+    DEPLOY = "Roll back or deploy"
+    MANUAL = "Manual and approval"
+    VERIFY = "Verify"
+    NOTIFY = "Notify people"
+    FLAGS = "Feature flags"
+    DATA = "Data"
+    CONFIGURATION = "Configuration and caches"
+    OTHER = "Other systems"
+
+
+# An action's effect decides its purpose. Without one, its connection role does.
+EFFECT_PURPOSES = {
+    EffectKind.RELEASE: Purpose.DEPLOY,
+    EffectKind.BUILD: Purpose.DEPLOY,
+    EffectKind.FLAGS: Purpose.FLAGS,
+    EffectKind.CONFIGURATION: Purpose.CONFIGURATION,
+}
+ROLE_PURPOSES = {
+    "hosting": Purpose.DEPLOY,
+    "code": Purpose.DEPLOY,
+    "flags": Purpose.FLAGS,
+    "cache": Purpose.CONFIGURATION,
+    **dict.fromkeys(DATA_ROLES, Purpose.DATA),
+    **dict.fromkeys(NOTIFICATION_ROLES, Purpose.NOTIFY),
+}
+
+
+class StepChoice(NamedTuple):
+    """An entry of the step picker. `step_type` is a built-in type, "use:<role>.<action>" or "ask:<role>.<check>"."""
+
+    step_type: str
+    title: str
+    purpose: Purpose
+    providers: str = "Built-in"
+    is_connected: bool = True
+
+
+@dataclass(frozen=True)
+class StepChoices:
+    """The picker's entries. Iteration yields the `(heading, options)` group of a plain select."""
+
+    entries: list[StepChoice]
+
+    def __iter__(self) -> Iterator[tuple[str, list[tuple[str, str]]]]:
+        yield "Steps", [(entry.step_type, entry.title) for entry in self.entries if entry.is_connected]
+
+
+def list_step_choices(organisation_id: UUID) -> StepChoices:
+    """Return every step type by purpose, first those that the organisation can run and then the others."""
+    choices = [
+        StepChoice(step_type, title, Purpose.VERIFY if "check" in fields else Purpose.MANUAL)
+        for step_type, (title, fields) in BUILT_IN_STEPS.items()
+    ]
+    choices += _iter_provider_choices(list_connections(organisation_id))
+    choices.sort(key=lambda choice: choice.step_type.removeprefix("use:") not in COMMON_USES)
+    choices.sort(key=lambda choice: (not choice.is_connected, list(Purpose).index(choice.purpose)))
+    return StepChoices(choices)
 
 
 def build_new_step(step_type: str) -> dict[str, object]:
-    """Return a new step, prefilled from the shipped playbooks. Raises `InvalidInputError` for an unknown type."""
+    """Return a new step without example values. Raises `InvalidInputError` for an unknown type."""
     if step_type in BUILT_IN_STEPS:
         _label, fields = BUILT_IN_STEPS[step_type]
         return dict(fields)
 
-    # Other types are "use:<role>.<action>" for a provider action, or "ask:<role>.<check>" for a provider check.
-    # If several providers implement it, the first one supplies the title.
-    prefix, _, name = step_type.partition(":")
+    prefix, _, use = step_type.partition(":")
     catalogue = get_installed_catalogue()
-    actions = catalogue.get_actions(name) if prefix == "use" else ()
-    if actions:
-        return {"name": actions[0].action.title, "use": name, **_get_example_parameters("use", name)}
-    checks = catalogue.get_checks(name) if prefix == "ask" else ()
-    if checks:
-        check = {"use": name, **_get_example_parameters("check", name)}
-        return {"name": checks[0].check.title, "check": check}
+    if prefix == "use" and (actions := catalogue.get_actions(use)):
+        return {"name": actions[0].action.title, **build_call(use)}
+    if prefix == "ask" and (checks := catalogue.get_checks(use)):
+        return {"name": checks[0].check.title, "check": build_call(use)}
     raise InvalidInputError("Select a step type. No step was added.", field="step_type")
+
+
+def build_call(use: str) -> dict[str, object]:
+    """Return `use` with the parameters that are right for every service: references such as "{target.reference}"."""
+    parameters = {name: value for name, value in get_example_parameters(use).items() if value in REFERENCES}
+    return {"use": use, "with": parameters} if parameters else {"use": use}
+
+
+def get_example_parameters(use: str) -> Mapping[str, object]:
+    """Return the parameters of the first built-in playbook step with this action or check, for display as hints."""
+    return _load_examples().get(get_standard_name(use), {})
 
 
 def list_connections(organisation_id: UUID) -> set[tuple[str, str]]:
@@ -59,38 +136,48 @@ def list_connections(organisation_id: UUID) -> set[tuple[str, str]]:
     return set(connections.values_list("role", "connection__provider").distinct())
 
 
-def _iter_connected_choices(organisation_id: UUID) -> Iterator[ChoiceGroup]:
-    """Yield a group of actions and checks for each connection role that the organisation has connected."""
-    connected = list_connections(organisation_id)
+def _iter_provider_choices(connections: set[tuple[str, str]]) -> Iterator[StepChoice]:
     catalogue = get_installed_catalogue()
-    # Each role maps step types to labels. A type is "use:<role>.<action>" or, for a check, "ask:<role>.<check>".
-    labels_by_role: dict[str, dict[str, str]] = defaultdict(dict)
-    for action_name, provider_actions in catalogue.actions_by_use:
-        role, _, _ = action_name.partition(".")
-        for provider_action in provider_actions:
-            if (role, provider_action.provider) in connected:
-                labels_by_role[role][f"use:{action_name}"] = provider_action.action.title
-    for check_name, provider_checks in catalogue.checks_by_use:
-        role, _, _ = check_name.partition(".")
-        for provider_check in provider_checks:
-            if (role, provider_check.provider.slug) in connected:
-                labels_by_role[role][f"ask:{check_name}"] = f"Check: {provider_check.check.title}"
+    for use, actions in catalogue.actions_by_use:
+        role = use.partition(".")[0]
+        if slugs := _select_providers(role, [offer.provider for offer in actions], connections):
+            offers = [offer for offer in actions if offer.provider in slugs]
+            action = offers[0].action
+            providers = _describe_providers(role, [offer.name for offer in offers])
+            is_connected = (role, slugs[0]) in connections
+            purpose = _get_purpose(role, action)
+            yield StepChoice(f"use:{use}", action.title, purpose, providers, is_connected)
+    for use, checks in catalogue.checks_by_use:
+        role = use.partition(".")[0]
+        if slugs := _select_providers(role, [offer.provider.slug for offer in checks], connections):
+            selected = [offer for offer in checks if offer.provider.slug in slugs]
+            providers = _describe_providers(role, [offer.provider.name for offer in selected])
+            is_connected = (role, slugs[0]) in connections
+            yield StepChoice(f"ask:{use}", selected[0].check.title, Purpose.VERIFY, providers, is_connected)
 
-    for role, heading in ROLES.items():
-        if role in labels_by_role:
-            capitalised_heading = heading[:1].upper() + heading[1:]
-            yield capitalised_heading, list(labels_by_role[role].items())
+
+def _select_providers(role: str, slugs: list[str], connections: set[tuple[str, str]]) -> list[str]:
+    """Return the connected providers, or else those that could be connected. The generic one appears in one role."""
+    connected = [slug for slug in slugs if (role, slug) in connections]
+    return connected or [slug for slug in slugs if slug != GENERIC_PROVIDER or role == "backend"]
 
 
-def _get_example_parameters(kind: str, use: str) -> dict[str, object]:
-    """Return `{"with": parameters}` from the first built-in playbook step with this action or check, or else {}.
+def _describe_providers(role: str, names: list[str]) -> str:
+    return f"{ROLES[role]}: {', '.join(names)}"
 
-    `use` is its name, such as "hosting.rollback". `kind` is "use" for an action and "check" for a check.
-    """
-    for shipped_playbook in load_built_in():
-        for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:
-            # An action has `use` and `with` on the step itself. A check nests them under `check`.
-            usage = step if kind == "use" else step.get("check")
-            if usage and usage.get("use") == use and usage.get("with"):
-                return {"with": usage["with"]}
-    return {}
+
+def _get_purpose(role: str, action: Action) -> Purpose:
+    [operation] = classify_steps([StepTraits(role=role, action=action.name, serves_traffic=action.serves_traffic)])
+    effect = operation.kind if operation else EffectKind.OTHER
+    return EFFECT_PURPOSES.get(effect) or ROLE_PURPOSES.get(role, Purpose.OTHER)
+
+
+@cache
+def _load_examples() -> dict[str, Mapping[str, object]]:
+    examples: dict[str, Mapping[str, object]] = {}
+    for playbook in load_built_in():
+        for step in reader.parse_yaml(playbook.text).to_python()["steps"]:
+            call = step.get("check", step)  # a check nests `use` and `with` under `check`
+            if "use" in call and "with" in call:
+                examples.setdefault(get_standard_name(call["use"]), call["with"])
+    return examples

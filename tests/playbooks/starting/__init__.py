@@ -1,0 +1,1 @@
+"""Tests of the step picker and of creating a playbook."""
