@@ -1,7 +1,8 @@
-"""Conditions for including a step: `release.migrations`, `not release.flags`, `inputs.method is reset`. No I/O."""
+"""Conditions for including a step: `release.flags`, `not inputs.method is reset`, `inputs.n in [1, 2]`. No I/O."""
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -33,7 +34,13 @@ NEGATED_DESCRIPTIONS: Mapping[str, str] = {
 STANDARD_FACT_NAMES: Mapping[str, str] = {"releases.by_hand": "releases.manual_promotion"}
 CONNECTED_PREFIX = "connected."  # true if the environment has a connection of that role
 COMPARISON_FACTS = frozenset({"incident.severity"})  # must be compared with a value
-CONDITION_RE = re.compile(r"(?P<negated>not )?(?P<fact>[a-z][a-z0-9_.]{0,60})(?: is (?P<value>\S(?:[^\n]{0,98}\S)?))?")
+VALUE_RE = re.compile(r"\S(?:[^\n]{0,98}\S)?")
+BARE_ITEM_RE = re.compile(r'[^\s,"\[\]]+(?: +[^\s,"\[\]]+)*')
+ITEM_RE = re.compile(rf'{BARE_ITEM_RE.pattern}|"(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u00[0-9a-fA-F]{{2}})+"')  # or JSON
+CONDITION_RE = re.compile(
+    r"(?P<negated>not )?(?P<fact>[a-z][a-z0-9_.]{0,60})"
+    rf"(?: is (?P<value>{VALUE_RE.pattern})| in \[ *(?P<items>(?:{ITEM_RE.pattern})(?: *, *(?:{ITEM_RE.pattern}))*) *\])?"
+)
 
 
 @dataclass(frozen=True)
@@ -43,11 +50,22 @@ class Condition:
     fact: str
     value: str = ""
     negated: bool = False
+    any_of: tuple[str, ...] = ()  # set instead of `value` by `in [...]`
 
     def __str__(self) -> str:
         """Return the condition in playbook syntax, with the fact's stored name."""
         text = f"{self.fact} is {self.value}" if self.value else self.fact
+        if self.any_of:
+            items = (
+                item if BARE_ITEM_RE.fullmatch(item) else json.dumps(item, ensure_ascii=False) for item in self.any_of
+            )
+            text += f" in [{', '.join(items)}]"
         return f"not {text}" if self.negated else text
+
+    @property
+    def values(self) -> tuple[str, ...]:
+        """The values that the fact is compared with. Empty if the condition tests whether the fact is set."""
+        return (self.value,) if self.value else self.any_of
 
     @property
     def qualified_fact(self) -> str:
@@ -57,8 +75,8 @@ class Condition:
     def evaluate(self, facts: Mapping[str, object]) -> bool:
         """Return whether the condition holds. `facts` holds values by name, such as `inputs.method`."""
         actual = facts.get(self.qualified_fact)
-        if self.value:
-            is_true = str(actual) == self.value
+        if self.values:
+            is_true = str(actual) in self.values
         else:  # inputs are text, so the answer "no" must count as false too
             is_true = bool(actual) and str(actual).lower() != "no"
         return not is_true if self.negated else is_true
@@ -66,10 +84,12 @@ class Condition:
     def describe(self, input_title: str = "") -> str:
         """Return the condition as a clause, such as "the release ran a migration"."""
         name = f"“{input_title or self.fact.removeprefix('inputs.')}”"
+        subject = FACT_DESCRIPTIONS.get(self.fact, name)
+        if self.any_of:
+            items = ", ".join(f"“{item}”" if "," in item else item for item in self.any_of)
+            return f"{subject} is {'none' if self.negated else 'any'} of {items}"
         if self.value:
-            subject = FACT_DESCRIPTIONS.get(self.fact, name)
-            verb = "is not" if self.negated else "is"
-            return f"{subject} {verb} {self.value}"
+            return f"{subject} {'is not' if self.negated else 'is'} {self.value}"
         if self.negated:
             return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is not set")
         return FACT_DESCRIPTIONS.get(self.fact, f"{name} is set")
@@ -79,9 +99,10 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     """Parse a condition. Return an error message instead if the text is invalid."""
     match = CONDITION_RE.fullmatch(text)
     if match is None:
-        return "Invalid condition. Examples: “release.migrations”, “not release.flags”, “inputs.method is reset”."
+        return "Invalid condition. Examples: “not release.flags”, “inputs.method is reset”, “incident.severity in [P0, P1]”."
     fact = match["fact"]  # the variable under test, such as "release.flags"
     value = match["value"] or ""
+    any_of = tuple(json.loads(item) if item[0] == '"' else item for item in ITEM_RE.findall(match["items"] or ""))
     # A renamed fact can be written under either name, but is always stored under its original one.
     original_by_current_name = {STANDARD_FACT_NAMES.get(name, name): name for name in FACT_DESCRIPTIONS}
     original_name = original_by_current_name.get(fact, fact)
@@ -90,9 +111,9 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     is_input = fact.removeprefix("inputs.") in inputs
     if not is_built_in and not is_input:
         return f"Unknown condition “{fact}”. Expected one of: {', '.join(original_by_current_name)}, inputs.<name>."
-    if fact in COMPARISON_FACTS and not value:
+    if fact in COMPARISON_FACTS and not (value or any_of):
         return f"“{fact}” requires a value, for example “{fact} is P0”."
     is_boolean = is_built_in and fact not in COMPARISON_FACTS
-    if is_boolean and value:
+    if is_boolean and (value or any_of):
         return f"“{fact}” is a boolean and takes no value. Use it alone or prefix it with “not”."
-    return Condition(original_name, value, bool(match["negated"]))
+    return Condition(original_name, value, bool(match["negated"]), any_of)

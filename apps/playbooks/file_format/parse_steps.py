@@ -122,7 +122,7 @@ def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
     nodes = fields.read_list("only_if") if isinstance(node.value, list) else [node]
     conditions = []
     for condition_node in nodes:
-        text = parse_text(condition_node, fields.context, "only_if", max_length=200)
+        text = parse_text(condition_node, fields.context, "only_if", max_length=MAX_TEXT_LENGTH)
         condition_or_error = parse_condition(text, fields.context.inputs)
         if isinstance(condition_or_error, Condition):
             conditions.append(condition_or_error)

@@ -73,6 +73,6 @@ def _build_url(incident: Incident, definition: Definition, step: Step) -> str:
     query["environment"] = str(incident.environment_id)
     for condition in step.only_if:
         namespace, _, name = condition.qualified_fact.partition(".")
-        if namespace == "inputs" and condition.value and not condition.negated:
-            query[f"input-{name}"] = condition.value
+        if namespace == "inputs" and condition.values and not condition.negated:
+            query[f"input-{name}"] = condition.values[0]
     return reverse("rollbacks:new", query=query)

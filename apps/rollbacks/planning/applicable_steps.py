@@ -169,7 +169,7 @@ def _describe_failed_condition(condition: Condition, definition: Definition, fac
     input_titles = {f"inputs.{field.name}": field.title for field in definition.inputs}
     title = input_titles.get(condition.qualified_fact, "")
     is_about_input = bool(title)
-    is_truthiness_test = not condition.value and not condition.negated  # such as `only_if: inputs.notify`
+    is_truthiness_test = not condition.values and not condition.negated  # such as `only_if: inputs.notify`
     if not (is_about_input and is_truthiness_test):
         negation = replace(condition, negated=not condition.negated)  # the condition is false, so its negation holds
         return negation.describe(title)
