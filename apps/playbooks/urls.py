@@ -4,6 +4,7 @@ from django.urls import path
 
 from apps.playbooks.views import (
     conversions,
+    creation,
     documents,
     exports,
     matrix,
@@ -17,8 +18,8 @@ from apps.playbooks.views import (
 app_name = "playbooks"
 urlpatterns = [
     path("playbooks/", playbooks.list_playbooks, name="list"),
-    path("playbooks/new/", playbooks.new_playbook, name="new"),
-    path("playbooks/drafts/", playbooks.create_playbook, name="create"),
+    path("playbooks/new/", creation.new_playbook, name="new"),
+    path("playbooks/drafts/", creation.create_playbook, name="create"),
     path("playbooks/preview/", playbooks.preview_draft, name="preview_new"),
     path("playbooks/documents/", documents.create_document, name="create_document"),
     path("playbooks/documents/new/", documents.new_document, name="new_document"),

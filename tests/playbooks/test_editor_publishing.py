@@ -69,12 +69,12 @@ def test_yaml_tab_without_description_saves_and_continues(published: Revision, r
     assert Revision.objects.get(number=2, state="draft").content == content
 
 
-def test_new_playbook_is_published_in_two_requests_without_typing(rae: Person) -> None:
+def test_new_playbook_is_published_without_typing(rae: Person) -> None:
     for role in ("founder", "client-success-lead"):  # an approver role without members is a warning
         PersonFactory(organisation=rae.organisation, roles=[role])
     browser = browser_for(rae)
-    page = browser.post("/playbooks/drafts/", {"content": MINIMAL_PLAYBOOK, "operation": "publish"}, follow=True)
-    form = page.context["form"]
+    browser.post("/playbooks/drafts/", {"content": MINIMAL_PLAYBOOK})
+    form = browser.get(f"{URL}/revisions/1/").context["form"]
     browser.post(f"{URL}/revisions/1/publication/", {name: form[name].value() for name in ("comment", "edits")})
     assert Revision.objects.get().state == "published"
 

@@ -145,16 +145,6 @@ def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
     assert Revision.objects.count() == 1
 
 
-def test_new_playbook_is_saved_as_draft(mavericks, rae):
-    client = browser_for(rae)
-    # Submit the editor's starter text, whose slug is "my-rollback".
-    text = re.search(r"<textarea[^>]*>\s*(.*?)</textarea>", client.get("/playbooks/new/").content.decode(), re.S)[1]
-    content = text.replace("&quot;", '"')
-    response = client.post("/playbooks/drafts/", {"content": content})
-    assert response.headers["Location"] == "/playbooks/my-rollback/draft/"
-    assert client.post("/playbooks/drafts/", {"content": content}).status_code == 409  # slug is taken
-
-
 def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     RevisionFactory(organisation=mavericks)
     client = browser_for(rae)

@@ -1,0 +1,93 @@
+"""Creates a playbook from a name and a starting point, or from YAML."""
+
+from __future__ import annotations
+
+from django import forms
+from django.contrib import messages
+from django.http import HttpResponse, QueryDict
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_GET, require_POST
+
+from apps.accounts.models import Person
+from apps.accounts.pickers.registry import get_picker
+from apps.accounts.requests import Request
+from apps.core.exceptions import ApplicationError
+from apps.core.forms import add_form_error
+from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.playbooks import permissions
+from apps.playbooks.definition.effects import EffectKind
+from apps.playbooks.editor import drafts, starters
+from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
+from apps.playbooks.yaml_text.problems import Problem
+from apps.playbooks.yaml_text.writer import emit
+
+
+class StarterForm(forms.Form):
+    """A new playbook's name, service and starting point."""
+
+    name = forms.CharField(max_length=MAX_NAME_LENGTH, widget=forms.TextInput(attrs={"autofocus": True}))
+    service = PickerField(empty="All services", required=False)
+    starting_point = forms.ChoiceField(
+        choices=[*((kind, starter.label) for kind, starter in starters.STARTERS.items()), (starters.BLANK, "Blank")],
+        initial=EffectKind.RELEASE,
+        widget=forms.RadioSelect,
+        help_text="The steps use the service's connections. Without a suitable connection, they are manual.",
+    )
+
+    def __init__(self, data: QueryDict | None, *, person: Person) -> None:
+        super().__init__(data)
+        picker = get_picker("services", person)
+        bind_pickers(self, service=picker)
+        if len(services := picker.plain_choices or []) == 1:
+            self.initial["service"] = services[0].value
+
+
+class YamlForm(forms.Form):
+    """A whole playbook as YAML."""
+
+    content = forms.CharField(
+        label="Playbook YAML", strip=False, widget=forms.Textarea(attrs={"class": "code", "spellcheck": "false"})
+    )
+
+
+@require_GET
+def new_playbook(request: Request) -> HttpResponse:
+    permissions.may_edit(request.person).raise_if_denied()
+    return _render_page(request)
+
+
+@require_POST
+def create_playbook(request: Request) -> HttpResponse:
+    """Save the first draft of a new playbook and open it in the editor."""
+    permissions.may_edit(request.person).raise_if_denied()
+    if "content" in request.POST:
+        return _create_from_yaml(request, YamlForm(request.POST))
+    form = StarterForm(request.POST, person=request.person)
+    if not form.is_valid():
+        return _render_page(request, 422, form=form)
+    playbook = starters.build_playbook(**form.cleaned_data, person=request.person)
+    try:
+        draft = drafts.create(request.organisation, by=request.person, content=emit(playbook.fields))
+    except ApplicationError as error:
+        add_form_error(form, error)
+        return _render_page(request, error.status, form=form)
+    if playbook.lacks_connection:
+        messages.info(request, "No connected provider has an action for this, so the draft starts with manual steps.")
+    return redirect("playbooks:step", draft.playbook.slug, 1)
+
+
+def _create_from_yaml(request: Request, form: YamlForm) -> HttpResponse:
+    if not form.is_valid():
+        return _render_page(request, 422, yaml_form=form)
+    try:
+        draft = drafts.create(request.organisation, by=request.person, content=form.cleaned_data["content"])
+    except ApplicationError as error:
+        problems = [Problem(**problem) for problem in error.extra.get("problems", ())]
+        form.add_error("content", "The playbook is invalid. Nothing was saved." if problems else error.message)
+        return _render_page(request, error.status, yaml_form=form, problems=problems)
+    return redirect("playbooks:draft", draft.playbook.slug)
+
+
+def _render_page(request: Request, status: int = 200, **context: object) -> HttpResponse:
+    empty_forms = {"form": StarterForm(None, person=request.person), "yaml_form": YamlForm()}
+    return render(request, "playbooks/new.html", empty_forms | context, status=status)
