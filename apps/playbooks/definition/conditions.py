@@ -39,7 +39,8 @@ BARE_ITEM_RE = re.compile(r'[^\s,"\[\]]+(?: +[^\s,"\[\]]+)*')
 ITEM_RE = re.compile(rf'{BARE_ITEM_RE.pattern}|"(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u00[0-9a-fA-F]{{2}})+"')  # or JSON
 CONDITION_RE = re.compile(
     r"(?P<negated>not )?(?P<fact>[a-z][a-z0-9_.]{0,60})"
-    rf"(?: is (?P<value>{VALUE_RE.pattern})| in \[ *(?P<items>(?:{ITEM_RE.pattern})(?: *, *(?:{ITEM_RE.pattern}))*) *\])?"
+    rf"(?: is (?P<value>{VALUE_RE.pattern})"
+    rf"| in \[ *(?P<items>(?:{ITEM_RE.pattern})(?: *, *(?:{ITEM_RE.pattern}))*) *\])?"
 )
 
 
@@ -99,7 +100,7 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
     """Parse a condition. Return an error message instead if the text is invalid."""
     match = CONDITION_RE.fullmatch(text)
     if match is None:
-        return "Invalid condition. Examples: “not release.flags”, “inputs.method is reset”, “incident.severity in [P0, P1]”."
+        return "Invalid condition. Examples: “not release.flags”, “incident.severity in [P0, P1]”."
     fact = match["fact"]  # the variable under test, such as "release.flags"
     value = match["value"] or ""
     any_of = tuple(json.loads(item) if item[0] == '"' else item for item in ITEM_RE.findall(match["items"] or ""))

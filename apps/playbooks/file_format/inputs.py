@@ -47,7 +47,7 @@ def resolve_inputs(definition: Definition, submitted: Mapping[str, object]) -> d
     resolved: dict[str, str | list[str]] = {}
     for name, declaration in declared.items():
         try:
-            resolved[name] = _resolve_value(declaration, submitted.get(name))
+            resolved[name] = resolve_value(declaration, submitted.get(name))
         except ParseError as error:
             problems.append(Problem(str(error), f"inputs.{name}"))
     if problems:
@@ -102,7 +102,7 @@ def get_default_error(declaration: Input) -> str:
     """Return the reason why an input's default is invalid, or an empty string."""
     if declaration.default is not None:
         try:
-            _resolve_value(declaration, raw_value=None)  # with no submitted value, this validates the default
+            resolve_value(declaration, raw_value=None)  # with no submitted value, this validates the default
         except ParseError as error:
             return str(error)
     return ""
@@ -124,7 +124,7 @@ def _should_use_default(declaration: Input, raw_value: object) -> bool:
     return declaration.kind is InputKind.CHOICE or has_placeholder_default
 
 
-def _resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
+def resolve_value(declaration: Input, raw_value: object) -> str | list[str]:
     """Return the submitted value, or else the default, validated for the input's kind. Raises `ParseError`."""
     kind = declaration.kind
     if _should_use_default(declaration, raw_value):

@@ -71,6 +71,8 @@ def test_conditions_omit_steps_and_keep_on_off_steps_paired(
         ("inputs.method", "no", "the answer to “Method” is no"),
         ("not inputs.method", "reset", "“Method” is set"),
         ("inputs.method is revert", "reset", "“Method” is not revert"),
+        ("'inputs.method in [revert, fix]'", "reset", "“Method” is none of revert, fix"),
+        ("'not inputs.method in [revert, reset]'", "reset", "“Method” is any of revert, reset"),
     ],
 )
 def test_omission_reason_names_the_input_by_its_title(condition: str, value: str, reason: str) -> None:
