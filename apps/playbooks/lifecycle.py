@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from datetime import timedelta
 from typing import Any, NamedTuple
 
 from django.db import IntegrityError, transaction
-from django.db.models import Max
 from django.utils import timezone
 
 from apps.accounts.baseline_entries import EntryKind, Selector
@@ -16,10 +16,12 @@ from apps.approvals.baseline.advancing import record_approved_changes
 from apps.approvals.baseline.entries import load_changes
 from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import ApprovalRequest
+from apps.core.editing.authors import Authors, track_authors
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import events, library, permissions, publication, review, upkeep
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.difference import diff_playbooks
+from apps.playbooks.file_format.field_names import to_stored_names
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.linter.linter import LintReport
@@ -27,10 +29,12 @@ from apps.playbooks.models import Document, Playbook, Revision
 from apps.playbooks.publication import Justifications
 from apps.playbooks.states import RevisionState, transition
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.yaml_text.reader import parse_yaml
 from apps.timeline.audit_log import System, record_event
 
 RESERVED_SLUGS = {"new", "preview", "drafts", "documents", "findings"}  # they would shadow URL routes
 MAX_COMMENT_LENGTH = 2000
+EDITING_PAUSE = timedelta(minutes=10)
 
 
 @transaction.atomic
@@ -55,8 +59,10 @@ def create_draft(
 
 
 @transaction.atomic
-def revise(revision: Revision, *, by: Person, content: str, edits: int) -> Revision:
+def revise(revision: Revision, *, by: Person, content: str, edits: int, is_autosave: bool = False) -> Revision:
     """Update a draft, using `edits` as an optimistic lock. A change withdraws any open review request.
+
+    One person's uninterrupted autosaves are a single entry in the audit log.
 
     Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` with the difference if the draft was saved
     concurrently.
@@ -72,11 +78,15 @@ def revise(revision: Revision, *, by: Person, content: str, edits: int) -> Revis
     if definition.slug != playbook.slug:
         raise build_slug_mismatch_error(playbook)
     if revision.content != content:
+        is_recent = timezone.now() - revision.changed_at < EDITING_PAUSE
+        is_continued = is_autosave and is_recent and revision.authors.get("by") == str(by.pk) and not open_requests
+        revision.authors = _track_authors(revision, content, by)
         revision.content = content
         revision.content_hash = content_hash(definition)
         revision.edits += 1
-        revision.save(update_fields=["content", "content_hash", "edits", "changed_at"])
-        record_event(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
+        revision.save(update_fields=["content", "content_hash", "authors", "edits", "changed_at"])
+        if not is_continued:
+            record_event(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
         review.withdraw(open_requests, by=by, reason="the draft was edited")
     return revision
 
@@ -260,17 +270,26 @@ def lock_playbook(playbook: Playbook) -> Playbook:
 def _create_revision(
     playbook: Playbook, *, by: Person | System, content: str, definition: Definition, document: Document | None = None
 ) -> Revision:
-    latest_number = playbook.revisions.aggregate(newest=Max("number"))["newest"] or 0
+    latest = playbook.revisions.order_by("-number").first()
     return Revision.objects.create(
         organisation_id=playbook.organisation_id,
         playbook=playbook,
-        number=latest_number + 1,
+        number=latest.number + 1 if latest else 1,
         content=content,
         content_hash=content_hash(definition),
+        authors=_track_authors(latest, content, by),
         based_on=playbook.published,
         document=document,
         created_by_id=by.pk,
     )
+
+
+def _track_authors(previous: Revision | None, content: str, by: Person | System) -> Authors:
+    author_id = str(by.pk or "")
+    if previous is None:
+        return {"by": author_id}
+    old, new = (to_stored_names(parse_yaml(text).to_python()) for text in (previous.content, content))
+    return track_authors(previous.authors, old, new, author_id) | {"by": author_id}
 
 
 def _set_published_revision(playbook: Playbook, revision: Revision, definition: Definition) -> None:

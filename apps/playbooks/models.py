@@ -84,7 +84,7 @@ class Revision(OrganisationRow):
     """One version of a playbook's content. A draft can change, with `edits` as its optimistic lock.
 
     A published revision is immutable. `reasons` justifies the accepted linter warnings: a list of key, code, message,
-    reason, by and at.
+    reason, by and at. `authors` records who last changed each field; see `apps.core.editing.authors`.
     """
 
     playbook = TenantForeignKey(Playbook, related_name="revisions")
@@ -95,6 +95,7 @@ class Revision(OrganisationRow):
     edits = models.PositiveIntegerField(default=0)
     comment = models.TextField(blank=True)
     reasons = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
+    authors = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))
     based_on = TenantForeignKey("self", null=True, related_name="+")
     document = TenantForeignKey(Document, null=True, related_name="revisions")
     created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")

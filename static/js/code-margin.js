@@ -15,7 +15,7 @@
       for (const link of document.querySelectorAll('a[href*="#line-"]')) {
         const line = Number(link.hash.slice("#line-".length));
         const findingItem = link.closest("li");
-        const isError = Boolean(findingItem?.querySelector(".status-danger"));
+        const isError = Boolean(findingItem?.querySelector(".status-danger") || link.closest(".banner-danger"));
         if (!findingsByLine.has(line) || isError) findingsByLine.set(line, { isError, text: findingItem?.querySelector("b")?.textContent ?? "" });
       }
       const rows = textarea.value.split("\n").map((_, index) => {
@@ -55,7 +55,7 @@
       textarea.setRangeText(`\n${indent}`, textarea.selectionStart, textarea.selectionEnd, "end");
       textarea.dispatchEvent(new InputEvent("input", { bubbles: true }));
     });
-    document.addEventListener("htmx:after:swap", renderGutter);
+    for (const type of ["htmx:after:swap", "autosave:refused"]) document.addEventListener(type, renderGutter);
     document.addEventListener("click", (event) => {
       const link = event.target.closest?.('a[href*="#line-"]');
       if (!link || link.pathname !== location.pathname) return;

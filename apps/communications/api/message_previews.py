@@ -72,7 +72,7 @@ def create_message_preview(request: Request, body: MessageToPreview) -> MessageP
     content = drafts.STARTER_PLAYBOOK
     if body.playbook is not None:
         playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
-        content, _ = drafts.get_editor_content(playbook)
+        content = drafts.get_content(playbook)
     definition = parse(content)
 
     unnamed_message = Message("", Audience(body.audience), body.text, body.channel.strip(), body.subject.strip())

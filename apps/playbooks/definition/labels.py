@@ -61,7 +61,9 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "decide_minutes": ("Time to decide (minutes)", ""),
     "recover_minutes": ("Rollback duration (minutes)", ""),
     "close_minutes": ("Time to close (minutes)", ""),
-    "only_if": ("Conditions", "The step is skipped unless all conditions are met."),
+    "only_if": ("Conditions", ""),
+    "human": ("Instructions", "What to do and what to expect. Defaults to the step's name."),
+    "on_failure": ("On failure", ""),
     "turns_on": ("Enables", "Slug of a temporary state that a later step disables, such as maintenance."),
     "turns_off": ("Disables", "Slug of the state that an earlier step enabled."),
     "usual_seconds": ("Typical duration (seconds)", ""),
@@ -133,6 +135,12 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
 }
 
 
+ON_FAILURE_LABELS = {
+    OnFailure.HALT: "Stop the run",
+    OnFailure.ASK: "Stop and ask",
+    OnFailure.CONTINUE: "Continue",
+    OnFailure.COMPENSATE: "Undo completed steps",
+}
 CHOICE_LABELS: dict[str, str] = {
     "rollback": "Roll back", "forward": "Roll forward", "feature": "Single feature", "settings": "Settings",
     "application": "Application", "data": "Data", "never": "Never", "possible": "Possible", "always": "Always",
@@ -140,6 +148,7 @@ CHOICE_LABELS: dict[str, str] = {
     "internal": "Internal", "stakeholder": "Stakeholders", "public": "Public", "yes_no": "Yes or no",
     "safe": "Safe", "disruptive": "Disruptive", "destructive": "Irreversible",
     "before": "Before the run", "during": "During the run", "after": "After the run",
+    **{str(choice): label for choice, label in ON_FAILURE_LABELS.items()},
 }  # fmt: skip
 
 
@@ -158,11 +167,3 @@ def get_label(path: str) -> Label:
 
 def get_choice_label(choice: str) -> str:
     return CHOICE_LABELS.get(choice, choice if choice[:1].isupper() else choice.replace("_", " ").capitalize())
-
-
-ON_FAILURE_LABELS = {
-    OnFailure.HALT: "Stop the run",
-    OnFailure.ASK: "Stop and ask",
-    OnFailure.CONTINUE: "Continue",
-    OnFailure.COMPENSATE: "Undo completed steps",
-}

@@ -18,9 +18,8 @@ from apps.playbooks.editor.conversion_choices import (
 )
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.new_steps import list_connections
-from apps.playbooks.editor.step_actions import apply_change, require_unchanged_steps
+from apps.playbooks.editor.step_actions import make_unique_name
 from apps.playbooks.file_format.field_names import to_standard_names
-from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from rollback_portal.sdk.contract import Risk
@@ -96,7 +95,7 @@ def convert(
     key: str,
     *,
     by: Person,
-    expected_digest: str,
+    base: str,
     absorb: Collection[int] = (),
     name: str = "",
     accepted_keys: Collection[str] = (),
@@ -105,11 +104,9 @@ def convert(
 
     `key` selects the automated replacement. `absorb` has the positions of adjacent manual steps that it replaces too.
     A replacement with a risk is applied only if its key is in `accepted_keys`. Raises `InvalidInputError` naming the
-    field, `NotFoundError`, or `ApplicationError` if the steps changed since `expected_digest`.
+    field, `NotFoundError`, or `EditConflictError` if these steps changed since the YAML in `base`.
     """
-    content = drafts.get_editor_content(playbook).text
-    require_unchanged_steps(content, expected_digest)
-    steps = parse(content).steps
+    steps = parse(base).steps
     step = get_manual_step(steps, position)
     connections = list_connections(playbook.organisation_id)
     replacement = find_replacement(step, key, connections, get_surroundings(steps, position))
@@ -123,30 +120,27 @@ def convert(
 
     # Rewrite the replaced steps, and also any neighbours with commands that the new action makes redundant.
     rewritten = _get_rewritten_positions(position, replaced, replacement)
-    document = to_standard_names(read_document(content))
+    document = to_standard_names(read_document(base))
     converted_steps = _build_steps(document["steps"][position - 1], replacement, name)
     action_index = _find_action(converted_steps)
     earlier_steps = _trim_steps(document["steps"], range(rewritten.start, replaced.start), position, replacement)
     later_steps = _trim_steps(document["steps"], range(replaced.stop, rewritten.stop), position, replacement)
     new_steps = [*earlier_steps, *converted_steps, *later_steps]
-    untouched_names = [other.name for number, other in enumerate(steps, 1) if number not in rewritten]
-    _make_names_unique(new_steps, untouched_names)
+    used_names = [other.name for number, other in enumerate(steps, 1) if number not in rewritten]
+    for fields in new_steps:
+        fields["name"] = make_unique_name(str(fields["name"]), used_names)
+        used_names.append(str(fields["name"]))
 
-    preserved_comments = step_order.get_comments(content, rewritten)
+    preserved_comments = step_order.get_comments(base, rewritten)
     new_yaml = "\n".join([*preserved_comments, *map(step_order.render_step, new_steps)])
     declared_inputs = document.get("inputs") or {}
     added_inputs = {slug: fields for slug, fields in replacement.inputs.items() if slug not in declared_inputs}
-
-    def change(text: str) -> str:
-        text = step_order.replace(text, rewritten, new_yaml)
-        inputs = read_document(text).get("inputs") or {}
-        return set_fields(text, {"inputs": inputs | added_inputs})
-
-    apply_change(playbook, by=by, expected_digest=expected_digest, change=change)
+    content = set_fields(step_order.replace(base, rewritten, new_yaml), {"inputs": declared_inputs | added_inputs})
+    drafts.save(playbook, by=by, base=base, content=content)
     return Conversion(
         action_position=rewritten.start + len(earlier_steps) + action_index,
         original_name=step.name,
-        original_lines=step_order.get_lines(content, rewritten),
+        original_lines=step_order.get_lines(base, rewritten),
         original_instructions="\n\n".join(get_manual_step(steps, number).instructions for number in rewritten),
         step_names=[str(fields["name"]) for fields in new_steps],
         added_inputs=list(added_inputs),
@@ -161,26 +155,22 @@ def _get_rewritten_positions(position: int, replaced: range, replacement: Replac
     return range(min(affected), max(affected) + 1)
 
 
-def undo(playbook: Playbook, conversion: Conversion, *, by: Person, expected_digest: str) -> int:
+def undo(playbook: Playbook, conversion: Conversion, *, by: Person) -> int:
     """Restore the manual steps exactly as they were written, and return the position of the first.
 
     Other changes to the draft are kept. Raises `ApplicationError` if the new steps can no longer be found.
     """
-    content = drafts.get_editor_content(playbook).text
-    require_unchanged_steps(content, expected_digest)
-    positions = conversion.find_positions(parse(content).steps)
+    base = drafts.get_content(playbook)
+    positions = conversion.find_positions(parse(base).steps)
     if not positions:
         raise ApplicationError("The converted step has since been renamed or removed. Nothing was changed.")
 
-    def restore_steps(text: str) -> str:
-        text = step_order.replace(text, positions, conversion.original_lines)
-        # Also remove the inputs that the conversion declared, unless the draft still refers to them.
-        unused_inputs = {name for name in conversion.added_inputs if f"inputs.{name}" not in text}
-        inputs = read_document(text).get("inputs") or {}
-        remaining_inputs = {name: inputs[name] for name in inputs if name not in unused_inputs}
-        return set_fields(text, {"inputs": remaining_inputs})
-
-    apply_change(playbook, by=by, expected_digest=expected_digest, change=restore_steps)
+    content = step_order.replace(base, positions, conversion.original_lines)
+    # Also remove the inputs that the conversion declared, unless the draft still refers to them.
+    unused_inputs = {name for name in conversion.added_inputs if f"inputs.{name}" not in content}
+    inputs = read_document(content).get("inputs") or {}
+    content = set_fields(content, {"inputs": {name: inputs[name] for name in inputs if name not in unused_inputs}})
+    drafts.save(playbook, by=by, base=base, content=content)
     return positions.start
 
 
@@ -246,18 +236,3 @@ def _trim_steps(
         else:
             kept_steps.append(original)
     return kept_steps
-
-
-def _make_names_unique(new_steps: Sequence[dict[str, object]], other_names: Collection[str]) -> None:
-    """Add a suffix such as “ (2)” to each new step whose name is already in use, ignoring case."""
-    used_names = {name.casefold() for name in other_names}
-    for fields in new_steps:
-        original_name = str(fields["name"])
-        name = original_name
-        number = 1
-        while name.casefold() in used_names:
-            number += 1
-            suffix = f" ({number})"
-            name = original_name[: MAX_NAME_LENGTH - len(suffix)] + suffix
-        fields["name"] = name
-        used_names.add(name.casefold())

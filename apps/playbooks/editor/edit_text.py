@@ -13,6 +13,7 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from ruamel.yaml.error import YAMLError
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
+from apps.core.editing.matching import match_items
 from apps.playbooks.editor.field_specs import EMPTY_VALUES
 from apps.playbooks.file_format.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.file_format.schema import json_schema
@@ -37,8 +38,9 @@ def set_fields(content: str, fields: Mapping[str, object]) -> str:
 
     `fields` may use a renamed field's old name (`fits`) or its new one (`applies_to`). The YAML gets the new one.
     """
+    document = read_document(content)
     for old_name, value in to_stored_names(dict(fields)).items():
-        current_value = read_document(content).get(old_name)
+        current_value = document.get(old_name)
         is_already_absent = current_value is None and not value
         if current_value != value and not is_already_absent:
             content = _standardise_and_set_field(content, old_name, value)
@@ -184,7 +186,7 @@ def to_yaml_value(value: object) -> object:
 
 def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     """Return `new` as a YAML sequence that keeps the comments and style of the corresponding entries in `old`."""
-    old_index_by_new = _match_list_entries(old, new)
+    old_index_by_new = {new_index: old_index for old_index, new_index in match_items(old, new).items()}
     merged = CommentedSeq()
     for new_index, value in enumerate(new):
         old_index = old_index_by_new.get(new_index)
@@ -198,43 +200,3 @@ def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     if old.fa.flow_style():
         merged.fa.set_flow_style()
     return merged
-
-
-def _match_list_entries(old: CommentedSeq, new: list[object]) -> dict[int, int]:
-    """Map indexes in `new` to those of the corresponding entries in `old`. Each old entry is used at most once."""
-    unused_indexes = list(range(len(old)))
-    old_index_by_new = {}
-    for new_index, value in enumerate(new):
-        equal_index = next((index for index in unused_indexes if old[index] == value), None)
-        if equal_index is not None:
-            old_index_by_new[new_index] = equal_index
-            unused_indexes.remove(equal_index)
-
-    # If both lists have an unmatched entry at the same position, assume that it was edited in place.
-    for index in unused_indexes:
-        if index < len(new) and index not in old_index_by_new:
-            old_index_by_new[index] = index
-    return old_index_by_new
-
-
-def update_step(content: str, position: int, fields: dict[str, object]) -> str:
-    """Return `content` with `fields` set on the step at `position` (1-based). None removes a field.
-
-    Mappings are merged recursively. `content` must be a valid playbook.
-    """
-    steps = read_document(content)["steps"]
-    steps[position - 1] = _deep_update(steps[position - 1], fields)
-    return set_fields(content, {"steps": steps})
-
-
-def _deep_update(original: object, fields: dict[str, object]) -> dict[str, object]:
-    """Return a copy of `original` with `fields` merged in recursively. A value of None removes the key."""
-    updated = dict(original) if isinstance(original, dict) else {}
-    for name, value in fields.items():
-        if value is None:
-            updated.pop(name, None)
-        elif isinstance(value, dict):
-            updated[name] = _deep_update(updated.get(name), value)
-        else:
-            updated[name] = value.replace("\r\n", "\n") if isinstance(value, str) else value
-    return updated

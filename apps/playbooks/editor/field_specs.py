@@ -20,6 +20,8 @@ KIND_BY_FIELD_NAME = {
     "playbook": "playbook",
     "if_it_fails": "playbook",
     "use": "check",
+    "proven_by": "step",
+    "id": "hidden",
 }
 
 
@@ -31,6 +33,7 @@ class FieldSpec:
     """Describes one playbook field. `kind` selects how it is edited:
 
     - `line`, `text`, `whole` (integer), `number`, `yes_no`, `choice`, `role`, `playbook`, `check` (a provider check)
+    - `step` (a step's name), `hidden` (a slug that is kept but not shown)
     - `choices` (multi-select), `lines` (one string per line), `roles`, `conditions`
     - `group` and `rows` (of `fields`), `named` (rows keyed by name), `rule` (an approval rule), `free` (passed through)
 
@@ -229,11 +232,13 @@ def normalise_value(spec: FieldSpec, value: object) -> object:
     if isinstance(value, list) and spec.kind != "free":  # collapse whitespace, except in free-form YAML
         return [" ".join(str(element).split()) for element in value] or None
 
+    if spec.kind == "conditions" and isinstance(value, str):  # a single condition
+        return [" ".join(value.split())]
     is_default_choice = spec.kind == "choice" and value == spec.default
     if is_default_choice or value is False:  # equivalent to omitting the field
         return None
     is_text = spec.kind in ("line", "text")
-    is_reference_by_name = spec.kind in ("role", "playbook", "check")
+    is_reference_by_name = spec.kind in ("role", "playbook", "check", "step", "hidden")
     if is_text or is_reference_by_name:
         return str(value).replace("\r\n", "\n").strip() or None
     return None if value in EMPTY_VALUES else value

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -11,33 +11,24 @@ from django import forms
 
 from apps.accounts.roles.widgets import RoleCheckboxes, RoleSelect
 from apps.core.parsing.form_fields import DurationField
-from apps.playbooks.definition.conditions import COMPARISON_FACTS, FACT_DESCRIPTIONS, Condition
 from apps.playbooks.definition.labels import get_choice_label
-from apps.playbooks.definition.playbook import SEVERITIES
+from apps.playbooks.definition.playbook import Input
+from apps.playbooks.editor.condition_field import ConditionsField
 from apps.playbooks.editor.field_specs import FieldSpec
 from apps.providers.views.forms import LinesField, NumberField
 
 Choices = list[tuple[str, str]]
 
 
-CONDITION_CHOICES: Choices = [
-    (str(condition), condition.describe())
-    for fact in FACT_DESCRIPTIONS
-    for condition in (
-        [Condition(fact, severity) for severity in SEVERITIES]
-        if fact in COMPARISON_FACTS
-        else [Condition(fact), Condition(fact, negated=True)]
-    )
-]
-
-
 @dataclass(frozen=True)
 class AvailableChoices:
-    """The `(value, label)` choices available in the editor: roles, other playbooks and provider checks."""
+    """The `(value, label)` choices available in the editor: roles, playbooks, checks and steps."""
 
     roles: Choices = field(default_factory=list)
     playbooks: Choices = field(default_factory=list)
     checks: Choices = field(default_factory=list)
+    steps: Choices = field(default_factory=list)
+    inputs: Sequence[Input] = ()
     unused_roles: frozenset[str] = frozenset()
 
 
@@ -58,13 +49,13 @@ class HiddenJSONField(forms.CharField):
             raise forms.ValidationError("Invalid value. Edit this field in the YAML editor.") from None
 
 
-def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> forms.Field:
-    """Return the form field for `spec`, with `value` as its initial value."""
+def build_field(spec: FieldSpec, value: Any, available: AvailableChoices, posted: Sequence[str] = ()) -> forms.Field:
+    """Return the form field for `spec`. Its choices include the `posted` ones, which may no longer be available."""
     initial = _to_initial_value(spec, value)
     values = initial if isinstance(initial, list) else [initial]
-    selected = [entry for entry in values if entry]
+    selected = [entry for entry in posted or values if entry]
     form_field = _build_choice_field(spec, selected, available) or _build_input_field(spec)
-    form_field.label = spec.title
+    form_field.label = form_field.label or spec.title
     form_field.help_text = spec.hint
     form_field.initial = initial
     return form_field
@@ -99,6 +90,8 @@ def _build_input_field(spec: FieldSpec) -> forms.Field:
             return _build_integer_field(spec)
         case "number":
             return NumberField(required=False, min_value=spec.minimum, max_value=spec.maximum)
+        case "hidden":
+            return forms.CharField(required=False, widget=forms.HiddenInput)
         case "yes_no":
             return forms.BooleanField(required=False)
     return HiddenJSONField(required=False)  # no control exists for this kind, so carry its value through unchanged
@@ -116,29 +109,24 @@ def _build_integer_field(spec: FieldSpec) -> forms.Field:
 def _build_choice_field(spec: FieldSpec, selected: Iterable[object], available: AvailableChoices) -> forms.Field | None:
     """Return a select or a group of checkboxes, or None if the value is entered rather than selected."""
     options = [(option, get_choice_label(option)) for option in spec.options]
-    options_by_reference_kind = {"role": available.roles, "playbook": available.playbooks, "check": available.checks}
     match spec.kind:
         case "choice":
             if not spec.default:
                 options.insert(0, ("", "Not set"))
             return forms.ChoiceField(required=False, choices=options)
-        case "role" | "playbook" | "check":
-            choices = with_current_values(options_by_reference_kind[spec.kind], selected)
+        case "role" | "playbook" | "check" | "step":
+            choices = with_current_values(getattr(available, f"{spec.kind}s"), selected)
             widget = RoleSelect(available.unused_roles) if spec.kind == "role" else forms.Select()
             return forms.ChoiceField(required=False, choices=[("", "None"), *choices], widget=widget)
         case "choices":
-            return _build_checkboxes(options)
+            return forms.MultipleChoiceField(required=False, choices=options, widget=forms.CheckboxSelectMultiple)
         case "roles":
             choices = with_current_values(available.roles, selected)
             checkboxes = RoleCheckboxes(available.unused_roles)
             return forms.MultipleChoiceField(required=False, choices=choices, widget=checkboxes)
         case "conditions":
-            return _build_checkboxes(with_current_values(CONDITION_CHOICES, selected))
+            return ConditionsField(available.inputs)
     return None
-
-
-def _build_checkboxes(options: Choices) -> forms.Field:
-    return forms.MultipleChoiceField(required=False, choices=options, widget=forms.CheckboxSelectMultiple)
 
 
 def with_current_values(choices: Choices, current_values: Iterable[object]) -> Choices:

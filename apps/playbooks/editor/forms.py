@@ -1,63 +1,15 @@
-"""Forms for the playbook editor and publication."""
+"""The form that publishes a draft."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from enum import StrEnum
 
 from django import forms
-from django.http import QueryDict
 
-from apps.playbooks.editor.drafts import DraftVersion
 from apps.playbooks.lifecycle import MAX_COMMENT_LENGTH
 from apps.playbooks.linter.findings import Finding
 from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.publication import MAX_REASON_LENGTH, Justifications, StoredJustification
-
-
-class Operation(StrEnum):
-    """What a POST to an editor page does with the input."""
-
-    SAVE = "save"
-    PUBLISH = "publish"
-    DRY_RUN = "dry_run"
-    PREVIEW = "preview"
-    AUTOSAVE = "autosave"
-    DISCARD = "discard"  # the autosave
-
-
-class ControlForm(forms.Form):
-    """The buttons and hidden inputs of the editor. A missing or invalid value is read as empty."""
-
-    operation = forms.CharField(required=False)
-    digest = forms.CharField(required=False)  # of the steps that the page showed
-    original_name = forms.CharField(required=False, strip=False)  # of the step, when its form was opened
-    step_type = forms.CharField(required=False)
-    destination = forms.CharField(required=False)  # up, down or a position
-
-    def __init__(self, data: QueryDict) -> None:
-        super().__init__(data)
-        self.full_clean()
-
-    def get(self, name: str) -> str:
-        return str(self.cleaned_data.get(name, ""))
-
-
-class VersionedForm(forms.Form):
-    """Carries a `DraftVersion` in hidden inputs. `edits` is empty if the author started from the published revision."""
-
-    number = forms.IntegerField(required=False, min_value=1, max_value=10**6, widget=forms.HiddenInput)
-    edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
-
-    def get_version(self) -> DraftVersion:
-        """Return the version that the form was loaded from. The form must be valid."""
-        return DraftVersion(self.cleaned_data["number"], self.cleaned_data["edits"])
-
-
-class ChangeDescriptionField(forms.CharField):
-    """A field that saving a draft ignores and publishing requires."""
-
-    requirement_label = "required to publish"
 
 
 class JustificationField(forms.CharField):
@@ -67,30 +19,6 @@ class JustificationField(forms.CharField):
 
     def __init__(self) -> None:
         super().__init__(label="Justification", required=False, max_length=MAX_REASON_LENGTH)
-
-
-class DraftForm(VersionedForm):
-    """The whole playbook as YAML."""
-
-    content = forms.CharField(
-        label="Playbook YAML",
-        strip=False,
-        widget=forms.Textarea(
-            attrs={"class": "code", "rows": 36, "spellcheck": "false", "autocapitalize": "off", "wrap": "off"}
-        ),
-    )
-    comment = ChangeDescriptionField(
-        label="Change description",
-        required=False,
-        max_length=MAX_COMMENT_LENGTH,
-        widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Describe what changed and why.",
-    )
-
-    @property
-    def text(self) -> str:
-        """The YAML in the editor, even if the form is unbound or invalid."""
-        return str(self["content"].value() or "")
 
 
 class PublicationForm(forms.Form):

@@ -12,14 +12,19 @@ from typing import Any
 
 from django import forms
 from django.http import QueryDict
+from django.urls import reverse
 
 from apps.accounts.roles.widgets import RoleCheckboxes
+from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import SEVERITIES
+from apps.playbooks.editor import sections
+from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
-from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
-from apps.playbooks.file_format.field_names import to_stored_path
-from apps.playbooks.yaml_text.nodes import get_parent_path
-from apps.playbooks.yaml_text.problems import Problem
+from apps.playbooks.editor.form_fields import build_field, with_current_values
+from apps.playbooks.editor.sections import EditorSection
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.models import Playbook
+from apps.playbooks.yaml_text.nodes import get_parent_path, join_path
 
 APPROVAL_MODES = {
     "all": "One user from each role",
@@ -27,6 +32,7 @@ APPROVAL_MODES = {
     "nobody": "No approval required",
 }
 ALWAYS_SET_KINDS = frozenset({"choice", "yes_no", "choices"})  # these have a value even when untouched
+CHECKLIST_ITEMS = "items"  # edited as a plain list that always ends with a blank line
 
 
 @dataclass
@@ -35,17 +41,32 @@ class LayoutNode:
 
     spec: FieldSpec
     name: str
-    path: str = ""
     control: forms.BoundField | None = None
     children: list[LayoutNode] = field(default_factory=list)
     rows: list[LayoutNode] = field(default_factory=list)
 
     @property
+    def parts(self) -> dict[str, LayoutNode]:
+        return {child.spec.name: child for child in self.children}
+
+    @property
     def is_filled(self) -> bool:
         """Return True if any field under this node has a value, so that the page shows it expanded."""
+        if self.spec.name == CHECKLIST_ITEMS and self.children:  # an item without a text is a blank line
+            return self.parts["text"].is_filled
         if self.control is not None:
             return self.spec.kind not in ALWAYS_SET_KINDS and has_value(self.control.value())
         return any(child.is_filled for child in (*self.children, *self.rows))
+
+    @property
+    def options_summary(self) -> str:
+        """A checklist item's filled fields other than its text, such as "Role: Technical Lead"."""
+        controls = [child.control for child in self.children if child.is_filled and child.spec.name != "text"]
+        return " · ".join(
+            f"{control.label}: {dict(getattr(control.field, 'choices', ())).get(control.value(), control.value())}"
+            for control in controls
+            if control and not control.is_hidden
+        )
 
     @property
     def has_errors(self) -> bool:
@@ -65,36 +86,24 @@ class LayoutNode:
         return ""
 
 
-class DynamicForm(forms.Form):
-    """A form built from field specs. The posted `add_row` names a list to extend, and `remove_row` a row."""
+class DynamicForm(DraftForm):
+    """A form built from field specs. The posted `add_row` names a list to extend; `remove_row`, `move_up` and
+    `move_down` name a row.
+    """
 
-    def __init__(self, data: QueryDict | None, available: AvailableChoices) -> None:
-        """Start without dynamic fields; `add_fields` adds them."""
-        super().__init__(data)
+    def __init__(self, playbook: Playbook, data: QueryDict | None) -> None:
+        super().__init__(playbook, data)
         self.add_row = self.data.get("add_row", "")
         self.remove_row = self.data.get("remove_row", "")
-        self.available = available
-        self.layout: list[LayoutNode] = []
+        self.moved_row = self.data.get("move_up") or self.data.get("move_down", "")
+        self.is_row_change = bool(self.add_row or self.remove_row or self.moved_row)
+        self.definition = parse(self.base_content)
+        self.available = sections.get_available_choices(playbook, self.definition)
         self.rule_prefixes: list[str] = []  # prefixes of the approval rules
 
-    def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, object]) -> None:
-        """Add fields for `specs`. An unbound form takes its initial data from `values`."""
-        self.layout += [self._build_node(spec, values.get(spec.name), spec.name) for spec in specs]
-
-    @property
-    def is_row_change(self) -> bool:
-        """Return True if the request only adds or removes a row, in which case nothing is saved."""
-        return bool(self.add_row or self.remove_row)
-
-    def rebase(self) -> None:
-        """After an edit conflict, update the bound data so that resubmitting overwrites the current version.
-
-        `initial` holds the current values of the optimistic locking fields.
-        """
-        data = self.data.copy() if isinstance(self.data, QueryDict) else QueryDict(mutable=True)
-        for name, value in self.initial.items():
-            data[name] = "" if value is None else str(value)
-        self.data = data
+    def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, object]) -> list[LayoutNode]:
+        """Add fields for `specs` and return their layout. An unbound form takes its initial data from `values`."""
+        return [self._build_node(spec, values.get(spec.name), spec.name) for spec in specs]
 
     def get_default_rule_label(self, spec: FieldSpec) -> str:
         """Return the label for leaving an approval rule unset."""
@@ -109,21 +118,12 @@ class DynamicForm(forms.Form):
                 self.add_error(f"{prefix}-voters", "Select at least one role, or choose “No approval required”.")
         return cleaned_data
 
-    def to_playbook_fields(self) -> dict[str, object]:
-        """Return the cleaned data as playbook fields. The form must be valid."""
-        return {node.spec.name: self._get_node_value(node, node.spec.name) for node in self.layout}
+    def read_fields(self, layout: Iterable[LayoutNode], path: str = "") -> dict[str, object]:
+        """Return the cleaned data of `layout` as the playbook fields of the mapping at `path`."""
+        return {node.spec.name: self._get_node_value(node, join_path(path, node.spec.name)) for node in layout}
 
-    def add_problems(self, problems: tuple[Problem, ...]) -> None:
-        """Attach each problem to the nearest form field, or to the form as a non-field error."""
-        field_by_path = _map_paths_to_fields(self.layout)
-        for problem in problems:
-            path = to_stored_path(problem.path)
-            while path and path not in field_by_path:
-                path = get_parent_path(path)
-            message = problem.message
-            if not path and problem.line:  # there is no field to show it on, so name the line
-                message = f"Line {problem.line}: {message}"
-            self.add_error(field_by_path.get(path), message)
+    def _get_posted(self, name: str) -> list[str]:
+        return self.data.getlist(name) if isinstance(self.data, QueryDict) else []
 
     def _build_node(self, spec: FieldSpec, value: Any, name: str) -> LayoutNode:
         """Return the layout node for a spec, and add the form fields of its leaves to the form."""
@@ -133,7 +133,7 @@ class DynamicForm(forms.Form):
             return LayoutNode(spec, name, children=self._build_members(spec.fields, spec.expand(value), name))
         if spec.kind in ("rows", "named"):
             return LayoutNode(spec, name, rows=self._build_row_nodes(spec, value, name))
-        self.fields[name] = build_field(spec, value, self.available)
+        self.fields[name] = build_field(spec, value, self.available, self._get_posted(name))
         return LayoutNode(spec, name, control=self[name])
 
     def _build_rule_nodes(self, spec: FieldSpec, rule: dict[str, Any], name: str) -> list[LayoutNode]:
@@ -154,7 +154,7 @@ class DynamicForm(forms.Form):
             required=False,
             initial=voters,
             widget=RoleCheckboxes(self.available.unused_roles),
-            choices=with_current_values(self.available.roles, voters),
+            choices=with_current_values(self.available.roles, self._get_posted(f"{name}-voters") or voters),
         )
         mode_nodes = []
         for suffix in ("who", "voters"):
@@ -171,32 +171,36 @@ class DynamicForm(forms.Form):
         """Build a node per row. A bound form has the rows that were posted."""
         rows = dict(enumerate(_get_row_values(spec, value)))
         indexes = self._list_posted_rows(name) if self.is_bound else list(rows)
-        return [self._build_node(spec.row_spec, rows.get(index), f"{name}-{index}") for index in indexes]
+        nodes = [self._build_node(spec.row_spec, rows.get(index), f"{name}-{index}") for index in indexes]
+        ends_with_item = spec.name == CHECKLIST_ITEMS and (not nodes or nodes[-1].is_filled)
+        if self.add_row == name or ends_with_item or (spec.name == "checklists" and not nodes):
+            nodes.append(self._build_node(spec.row_spec, None, f"{name}-{max(indexes, default=-1) + 1}"))
+        return nodes
 
     def _list_posted_rows(self, name: str) -> list[int]:
-        """Return the indexes of a list's posted rows, after adding or removing the requested row."""
-        row_pattern = re.compile(re.escape(name) + r"-(?P<index>\d{1,4})-")  # as in "contacts-0-email"
-        matches = [row_pattern.match(key) for key in self.data]
-        posted = {int(match["index"]) for match in matches if match}
-        indexes = sorted(index for index in posted if f"{name}-{index}" != self.remove_row)
-        if self.add_row == name:
-            indexes.append(max(indexes, default=-1) + 1)
-        return indexes
+        """Return the indexes of a list's rows in the order posted, after removing or moving the requested row."""
+        row_pattern = re.compile(re.escape(name) + r"-(0|[1-9]\d{0,3})(?=-)")  # as in "contacts-0-email"
+        indexes = {match[0]: int(match[1]) for key in self.data if (match := row_pattern.match(key))}
+        rows = [row for row in indexes if row != self.remove_row]
+        if self.moved_row in rows:
+            position = rows.index(self.moved_row)
+            rows.insert(max(position + (-1 if "move_up" in self.data else 1), 0), rows.pop(position))
+        return [indexes[row] for row in rows]
 
     def _get_node_value(self, node: LayoutNode, path: str) -> Any:
         """Return a node's cleaned data as a playbook value. `path` is its location in the playbook."""
-        node.path = path  # `add_problems` later finds the node's field by this path
         if node.spec.kind == "rule":  # an approval rule
             return self._get_rule_value(node, path)
         if node.spec.kind == "group":
-            members = {
-                child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in node.children
-            }
+            members = self.read_fields(node.children, path)
             return {name: value for name, value in members.items() if has_value(value)} or None
         if node.spec.kind == "named":  # rows that are keyed by name
             return self._get_named_rows_value(node, path)
         if node.spec.kind == "rows":
             return self._get_rows_value(node, path)
+        if node.control and not node.control.is_hidden:
+            self.field_by_path[path] = node.name
+            self.field_by_path.setdefault(get_parent_path(path), node.name)
         value = self.cleaned_data.get(node.name)
         return value.replace("\r\n", "\n") if isinstance(value, str) else value
 
@@ -214,16 +218,20 @@ class DynamicForm(forms.Form):
     def _get_rows_value(self, node: LayoutNode, path: str) -> object:
         """Return the values of the filled rows, or None if there are none."""
         filled_rows = [row for row in node.rows if row.is_filled]
-        shorthand_key = node.spec.short
-        values: list[object] = []
+        values: list[dict[str, object]] = []
         for row in filled_rows:
             playbook_index = len(values)  # rows that are left out take no index
             value = self._get_node_value(row, f"{path}[{playbook_index}]")
-            if value:
-                # Such a row is written as a bare value: {"text": "Call Ann"} becomes "Call Ann".
-                has_only_shorthand_key = list(value) == [shorthand_key]
-                values.append(value[shorthand_key] if has_only_shorthand_key else value)
-        return values or None
+            if value and node.spec.name == CHECKLIST_ITEMS:  # without JavaScript, one field can hold several items
+                first_line, *other_lines = filter(None, map(str.strip, value["text"].splitlines()))
+                values += [value | {"text": first_line}, *({"text": line} for line in other_lines)]
+            elif value and node.spec.name == "checklists":
+                if "items" in value:  # a checklist is saved once it has an item
+                    values.append({"title": get_choice_label(value.get("when", "after")), **value})
+            elif value:
+                values.append(value)
+        # A row with only its shorthand key is written as a bare value: {"text": "Call Ann"} becomes "Call Ann".
+        return [row[node.spec.short] if list(row) == [node.spec.short] else row for row in values] or None
 
     def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
         """Convert the form's approval mode, roles and options back to an approval rule."""
@@ -247,19 +255,19 @@ class DynamicForm(forms.Form):
 
 
 class SectionForm(DynamicForm):
-    """The form for one section of a draft. `digest` provides optimistic locking."""
+    """The form for one section of a draft."""
 
-    digest = forms.CharField(required=False, max_length=64, widget=forms.HiddenInput)
+    def __init__(self, playbook: Playbook, section: EditorSection, data: QueryDict | None) -> None:
+        super().__init__(playbook, data)
+        self.section = section
+        self.shown_fields = section.fields
+        self.layout = self.add_fields(section.specs, sections.read_values(section, self.base_content))
 
-    def __init__(
-        self,
-        specs: Iterable[FieldSpec],
-        values: Mapping[str, object],
-        available: AvailableChoices,
-        data: QueryDict | None = None,
-    ) -> None:
-        super().__init__(data, available)
-        self.add_fields(specs, values)
+    def apply(self) -> str:
+        return sections.apply_values(self.section, self.base_content, self.read_fields(self.layout))
+
+    def get_url(self) -> str:
+        return reverse("playbooks:section", args=[self.playbook.slug, self.section.slug])
 
 
 def _get_approval_mode(rule: Mapping[str, object]) -> str:
@@ -275,17 +283,3 @@ def _get_row_values(spec: FieldSpec, value: Any) -> list[object]:
     if spec.kind == "named":
         return [{"name": name, **(row or {})} for name, row in (value or {}).items()]
     return [spec.expand(row) for row in value or ()]
-
-
-def _map_paths_to_fields(layout: list[LayoutNode]) -> dict[str, str]:
-    """Return the name of the form field for each playbook path. A container maps to its first field."""
-    field_by_path = {}
-    for node in layout:
-        descendant_fields = _map_paths_to_fields([*node.children, *node.rows])
-        is_form_field = node.control is not None
-        if node.path and is_form_field:
-            field_by_path[node.path] = node.name
-        elif node.path and descendant_fields:
-            field_by_path[node.path] = next(iter(descendant_fields.values()))
-        field_by_path |= descendant_fields
-    return field_by_path

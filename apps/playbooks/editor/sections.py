@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from uuid import UUID
 
 from apps.accounts.roles.staffing import find_unused_roles
 from apps.approvals.permissions import get_role_names
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import FIELD_ALIASES, get_plain_fields
+from apps.playbooks.definition.playbook import FIELD_ALIASES, Definition, get_plain_fields
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import FieldSpec, get_playbook_specs, preserve_notation
 from apps.playbooks.editor.form_fields import AvailableChoices
+from apps.playbooks.models import Playbook
 
 PLAIN_FIELDS_MARKER = "…"  # position of the plain fields that `playbook.Definition` assigns to the section
 
@@ -45,7 +43,7 @@ class EditorSection:
         return [get_playbook_specs()[name] for name in self.fields]
 
 
-SECTIONS = (
+SETTINGS_SECTIONS = (
     EditorSection(
         "about", "Details",
         ("name", "summary", "kind", PLAIN_FIELDS_MARKER, "contacts", "links", "tags", "language", "fits"),
@@ -61,28 +59,16 @@ SECTIONS = (
     ),
     EditorSection(
         "afterwards", "After the run",
-        ("verification", "checklists", PLAIN_FIELDS_MARKER, "if_it_fails"),
-    ),
-    EditorSection(
-        "messages", "Messages", ("messages", PLAIN_FIELDS_MARKER),
+        ("verification", PLAIN_FIELDS_MARKER, "if_it_fails"),
     ),
 )  # fmt: skip
-SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
+CHECKLISTS = EditorSection("checklists", "Checklists", ("checklists",))
+SECTIONS_BY_SLUG = {section.slug: section for section in (*SETTINGS_SECTIONS, CHECKLISTS)}
 
 
 def read_values(section: EditorSection, content: str) -> dict[str, object]:
     document = read_document(content)
     return {name: document.get(_resolve_field_alias(document, name)) for name in section.fields}
-
-
-def compute_digest(section: EditorSection, content: str) -> str:
-    """Return a hash of the section's fields, which changes to other sections do not affect."""
-    return hash_value(read_values(section, content))
-
-
-def hash_value(value: object) -> str:
-    """Return a short, stable hash of a playbook value."""
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
 
 
 def apply_values(section: EditorSection, content: str, new_values: Mapping[str, object]) -> str:
@@ -96,18 +82,24 @@ def apply_values(section: EditorSection, content: str, new_values: Mapping[str, 
     return set_fields(content, {_resolve_field_alias(document, name): value for name, value in updates.items()})
 
 
-def get_available_choices(organisation_id: UUID, *, exclude_slug: str = "") -> AvailableChoices:
-    """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
+def get_available_choices(playbook: Playbook, definition: Definition) -> AvailableChoices:
+    """Return the choices in a playbook's forms. It cannot be its own fallback."""
+    organisation_id = playbook.organisation_id
     checks = []
     for check_name, provider_checks in get_installed_catalogue().checks_by_use:  # one implementation per provider
         unique_names = dict.fromkeys(provider_check.provider.name for provider_check in provider_checks)
         providers = ", ".join(unique_names)
         title = provider_checks[0].check.title
         checks.append((check_name, f"{providers}: {title}"))
-    playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
-    roles = list(get_role_names(organisation_id).items())
-    unused_roles = find_unused_roles(organisation_id)
-    return AvailableChoices(roles=roles, playbooks=list(playbooks), checks=checks, unused_roles=unused_roles)
+    playbooks = library.get_playbooks(organisation_id).exclude(slug=playbook.slug).values_list("slug", "name")
+    return AvailableChoices(
+        roles=list(get_role_names(organisation_id).items()),
+        playbooks=list(playbooks),
+        checks=checks,
+        steps=[(step.name, step.name) for step in definition.steps],
+        inputs=definition.inputs,
+        unused_roles=find_unused_roles(organisation_id),
+    )
 
 
 def _resolve_field_alias(document: Mapping[str, object], name: str) -> str:

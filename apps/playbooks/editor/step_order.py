@@ -1,12 +1,15 @@
-"""Move, insert, replace and remove steps in a playbook's YAML. Steps move as lines, with their comments."""
+"""Move, insert, update and remove steps in a playbook's YAML. Steps move as lines, with their comments."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from apps.playbooks.editor.edit_text import find_field_ranges
+from apps.core.editing.matching import match_items
+from apps.playbooks.editor.edit_text import find_field_ranges, read_document, set_fields
+from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.writer import emit
 
@@ -50,28 +53,57 @@ def insert(content: str, position: int, lines: str) -> str:
     """Insert a step's YAML lines at `position`, or at the end if `position` is beyond it."""
     split = _split_playbook(content)
     position = min(position, len(split.steps) + 1)
-    indent = _get_dash_indent(split.steps[0]) if split.steps else 2
-    step_lines = lines.split("\n")
-    shift = indent - _get_dash_indent(step_lines)
-    split.steps.insert(position - 1, [_shift_indent(line, shift) for line in step_lines])
+    split.steps.insert(position - 1, _indent_step(lines, _get_dash_indent(split.steps[0])))
     split.gaps.insert(position - 1, [])  # no blank lines before the new step
     return split.to_text()
 
 
-def duplicate(content: str, position: int) -> str:
-    return insert(content, position + 1, "\n".join(_split_playbook(content).steps[position - 1]))
+def update(content: str, position: int, step: Mapping[str, object]) -> str:
+    """Set the fields of the step at `position`, keeping its comments and the layout of unchanged fields."""
+    split = _split_playbook(content)
+    split.steps[position - 1] = _update_lines(split.steps[position - 1], step)
+    return split.to_text()
+
+
+def set_steps(content: str, steps: Sequence[Mapping[str, object]]) -> str:
+    """Replace all steps. Those that remain keep their lines, wherever they move."""
+    split = _split_playbook(content)
+    old_steps = read_document(content)["steps"]
+    old_indexes = {new: old for old, new in match_items(old_steps, steps).items()}
+    indent = _get_dash_indent(split.steps[0])
+    new_lines = []
+    for index, step in enumerate(steps):
+        if (old_index := old_indexes.get(index)) is None:
+            new_lines.append(_indent_step(render_step(to_standard_names(step, "step")), indent))
+        elif step == old_steps[old_index]:
+            new_lines.append(split.steps[old_index])
+        else:
+            new_lines.append(_update_lines(split.steps[old_index], step))
+    split.steps = new_lines
+    split.gaps = (split.gaps + [[]] * len(steps))[: len(steps)]
+    return split.to_text()
+
+
+def _update_lines(lines: list[str], step: Mapping[str, object]) -> list[str]:
+    """Edit one step as a document of its own, so that the time does not depend on the number of steps."""
+    dash_index = next(index for index, line in enumerate(lines) if LIST_DASH_RE.match(line))
+    document = set_fields("\n".join(["steps:", *lines[dash_index:], ""]), {"steps": [step]})
+    step_text = document.removesuffix("\n").partition("\n")[2]
+    return lines[:dash_index] + _indent_step(step_text, _get_dash_indent(lines))
+
+
+def _indent_step(text: str, indent: int) -> list[str]:
+    lines = text.split("\n")
+    shift = indent - _get_dash_indent(lines)
+    return [_shift_indent(line, shift) for line in lines]
 
 
 def replace(content: str, positions: range, lines: str) -> str:
     """Replace the consecutive steps at `positions` with the YAML lines of one or more steps."""
     split = _split_playbook(content)
-    new_lines = lines.split("\n")
-    shift = _get_dash_indent(split.steps[0]) - _get_dash_indent(new_lines)
-    indented_lines = [_shift_indent(line, shift) for line in new_lines]
-
     start = positions.start - 1  # positions are 1-based
     stop = positions.stop - 1
-    split.steps[start:stop] = [indented_lines]
+    split.steps[start:stop] = [_indent_step(lines, _get_dash_indent(split.steps[0]))]
     del split.gaps[start + 1 : stop]  # keep only the blank lines before the first replaced step
     return split.to_text()
 

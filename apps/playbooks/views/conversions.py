@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import asdict
-from typing import Any
 
 from django import forms
 from django.contrib import messages
@@ -15,12 +15,11 @@ from apps.accounts.requests import Request
 from apps.approvals.permissions import get_role_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library
-from apps.playbooks.definition.playbook import HumanStep
-from apps.playbooks.editor import conversion, conversion_choices, drafts
+from apps.playbooks.definition.playbook import HumanStep, Step
+from apps.playbooks.editor import conversion, conversion_choices
 from apps.playbooks.editor.conversion import Conversion
-from apps.playbooks.editor.forms import ControlForm
+from apps.playbooks.editor.draft_form import read_base
 from apps.playbooks.editor.new_steps import list_connections
-from apps.playbooks.editor.step_actions import compute_steps_digest
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
@@ -31,13 +30,12 @@ SESSION_KEY = "converted_step"
 
 
 class ConversionForm(forms.Form):
-    """The replacement's key, the new step's name, the positions to absorb, and the digest of the steps shown."""
+    """The replacement's key, the new step's name, and the positions to absorb."""
 
     action = forms.CharField(required=False)
     name = forms.CharField(
         label="Step name", required=False, max_length=MAX_NAME_LENGTH, help_text="Defaults to the action's name."
     )
-    digest = forms.CharField(required=False)
 
     def __init__(self, data: QueryDict, step_count: int) -> None:
         super().__init__(data)
@@ -52,7 +50,7 @@ class ConversionForm(forms.Form):
 def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Show the actions that can replace a manual step. A POST converts the step and opens the new one."""
     playbook = get_editable_playbook(request, slug)
-    content = drafts.get_editor_content(playbook).text
+    content = read_base(playbook, request.POST)
     data = request.POST if request.method == "POST" else request.GET
     form = ConversionForm(data, step_count=len(parse(content).steps))
     try:
@@ -61,7 +59,7 @@ def convert_step(request: Request, slug: str, position: int) -> HttpResponse:
         input_error = None
         if form.is_valid():
             try:
-                return _convert(request, playbook, position, form)
+                return _convert(request, playbook, content, position, form)
             except InvalidInputError as error:
                 input_error = error
         return _render_picker(request, playbook, content, position, form, input_error, status=422)
@@ -76,9 +74,8 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
     latest = _find_latest_conversion(request, playbook)
     if latest is None:
         return redirect_with_error(request, slug, ApplicationError("There is no recent conversion to undo."))
-    digest = ControlForm(request.POST).get("digest")
     try:
-        position = conversion.undo(playbook, latest, by=request.person, expected_digest=digest)
+        position = conversion.undo(playbook, latest, by=request.person)
     except ApplicationError as error:
         return redirect_with_error(request, slug, error)
     del request.session[SESSION_KEY]
@@ -86,30 +83,36 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
     return redirect("playbooks:step", slug, position)
 
 
-def add_conversion_context(context: dict[str, Any], request: Request, playbook: Playbook, content: str) -> None:
-    """Extend the step editor's context with the actions that could automate each manual step.
-
-    If the user has just automated the step being edited, also add what the page needs to undo that.
-    """
-    steps = parse(content).steps
-    step_rows = context["steps"]  # one per step, or none while the form's input is invalid
-    for step_row, step in zip(step_rows, steps, strict=False):
-        nearby_steps = conversion_choices.get_surroundings(steps, step_row.position)
-        step_row.offers = conversion_choices.list_offers(step, nearby_steps) if isinstance(step, HumanStep) else []
+def build_conversion_context(
+    request: Request, playbook: Playbook, steps: Sequence[Step], position: int
+) -> dict[str, object]:
+    """Return each step with the actions that could automate it, and how to undo a conversion at `position`."""
+    offers = [
+        conversion_choices.list_offers(step, conversion_choices.get_surroundings(steps, number))
+        if isinstance(step, HumanStep)
+        else []
+        for number, step in enumerate(steps, start=1)
+    ]
+    context: dict[str, object] = {
+        "listed_steps": list(zip(steps, offers, strict=True)),
+        "offers": offers[position - 1],
+        "is_manual": isinstance(steps[position - 1], HumanStep),
+    }
     last_conversion = _find_latest_conversion(request, playbook)
-    if last_conversion and context["position"] in last_conversion.find_positions(steps):
+    if last_conversion and position in last_conversion.find_positions(steps):
         context["conversion"] = last_conversion
         context["original_instructions"] = presenters.format_template(last_conversion.original_instructions)
+    return context
 
 
-def _convert(request: Request, playbook: Playbook, position: int, form: ConversionForm) -> HttpResponse:
+def _convert(request: Request, playbook: Playbook, base: str, position: int, form: ConversionForm) -> HttpResponse:
     """Replace a manual step with the selected action, and store the conversion in the session for undo."""
     converted = conversion.convert(
         playbook,
         position,
         form.cleaned_data["action"],
         by=request.person,
-        expected_digest=form.cleaned_data["digest"],
+        base=base,
         absorb=form.cleaned_data["absorb"],  # positions of adjacent manual steps to replace too
         name=form.cleaned_data["name"],
         accepted_keys=form.accepted_keys,  # the actions whose risk the author has accepted
@@ -159,7 +162,7 @@ def _render_picker(
         "form": form,
         "error": error,
         "position": position,
-        "steps_digest": compute_steps_digest(content),
+        "base": content,
         "groups": action_groups,
         "selected_key": form["action"].value(),
         "accepted_keys": form.accepted_keys if request.method == "POST" else [],  # a link cannot accept a risk

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
 
 from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
@@ -21,12 +21,9 @@ from apps.playbooks.definition.playbook import (
     Step,
     Trigger,
 )
-from apps.playbooks.editor.conversion_choices import Replacement
-from apps.playbooks.editor.drafts import Preview
 from apps.playbooks.file_format.difference import Difference, format_approvers
 from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.destructive_steps import is_destructive
-from apps.playbooks.linter.findings import ERROR
 from rollback_portal.sdk.aliases import match_keys
 
 CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased|decreased)) (?=from )")
@@ -34,7 +31,7 @@ CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased
 
 @dataclass
 class StepRow:
-    """A step in a list. The editor adds the state of its worst finding and the `offers` to automate it."""
+    """A step in a list."""
 
     position: int
     name: str
@@ -48,8 +45,6 @@ class StepRow:
     on_failure: str
     destructive: bool
     is_conditional: bool
-    finding_state: str = ""
-    offers: Sequence[Replacement] = ()
 
 
 @dataclass(frozen=True)
@@ -207,19 +202,6 @@ def describe_trigger(trigger: Trigger) -> str:
     if trigger.text and condition:
         return f"{trigger.text} ({condition})"
     return trigger.text or condition
-
-
-def build_finding_rows(preview: Preview, editor_url: str) -> list[FindingRow]:
-    """Return parse problems and lint findings, each with a link to its line in the editor."""
-    rows = [FindingRow("stop", problem.message, problem.field_label, problem.line) for problem in preview.problems]
-    for finding in preview.report.findings:
-        state = "stop" if finding.level == ERROR else "warn"
-        rows.append(FindingRow(state, finding.message, finding.advice, finding.line, finding.step))
-    return [_link_to_line(row, editor_url) if row.line else row for row in rows]
-
-
-def _link_to_line(row: FindingRow, editor_url: str) -> FindingRow:
-    return replace(row, fact=f"Line {row.line}: {row.fact}", url=f"{editor_url}#line-{row.line}", link="Go to line")
 
 
 def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:

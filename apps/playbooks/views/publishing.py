@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from django.urls import reverse
 from django.utils.text import Truncator
 
-from apps.accounts.models import Person
 from apps.playbooks import library, review
-from apps.playbooks.editor import sections, unsaved
-from apps.playbooks.editor.edit_text import read_document
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.models import Revision
 
@@ -37,23 +33,3 @@ def suggest_change_description(revision: Revision) -> str:
     summary = " ".join(f"{change.rstrip('.')}." for change in changes)
     printable_summary = "".join(character if character.isprintable() else " " for character in summary)
     return Truncator(printable_summary).chars(MAX_SUGGESTED_DESCRIPTION_LENGTH)
-
-
-def list_unsaved_tabs(draft: Revision, person: Person) -> list[dict[str, str]]:
-    """Return the title and URL of each editor tab with input that the person has not saved to the draft."""
-    unsaved_pages = unsaved.list_pages(draft.playbook, by=person)
-    if not unsaved_pages:
-        return []
-    slug = draft.playbook.slug
-    tabs = []
-    # Autosaves are keyed by editor page: "steps/<content hash>", "parts/<section slug>", or "text" for the YAML.
-    steps = read_document(draft.content)["steps"]
-    for position, step in enumerate(steps, start=1):
-        if f"steps/{sections.hash_value(step)}" in unsaved_pages:
-            tabs.append({"title": f"Step {position}", "url": reverse("playbooks:step", args=[slug, position])})
-    for section in sections.SECTIONS:
-        if f"parts/{section.slug}" in unsaved_pages:
-            tabs.append({"title": section.title, "url": reverse("playbooks:section", args=[slug, section.slug])})
-    if "text" in unsaved_pages:
-        tabs.append({"title": "YAML", "url": reverse("playbooks:draft", args=[slug])})
-    return tabs

@@ -11,6 +11,7 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
+from apps.approvals.baseline.review import describe_effect_on
 from apps.approvals.views.approval_requests import build_decision_context, may_view_request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import ReasonForm
@@ -19,7 +20,7 @@ from apps.playbooks.editor.forms import PublicationForm
 from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts, publishing
-from apps.playbooks.views.playbooks import PLAYBOOK_QUERYSET, redirect_with_outcome
+from apps.playbooks.views.playbooks import PLAYBOOK_QUERYSET
 
 
 @require_GET
@@ -60,7 +61,14 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
         # The error page shows the current draft, so update the edit count to let a resubmission publish it.
         form = _build_publication_form(revision, {**request.POST.dict(), "edits": revision.edits})
         return _render_revision(request, revision, form, error, status=error.status)
-    return redirect_with_outcome(request, published)
+    outcome = f"Revision {published.number} of {revision.playbook.name} is"
+    if published.state != "published":
+        messages.success(request, f"{outcome} in review and will be published once approved.")
+        return redirect("playbooks:revision", slug, number)
+    messages.success(request, f"{outcome} published.")
+    if effect := describe_effect_on(request.person, revision.playbook_id):
+        messages.info(request, effect)
+    return redirect("playbooks:playbook", slug)
 
 
 def _get_revision(request: Request, slug: str, number: int) -> Revision:

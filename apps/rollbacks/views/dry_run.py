@@ -21,7 +21,8 @@ from apps.playbooks.definition.playbook import SEVERITIES, Definition
 from apps.playbooks.library import find_latest_draft, get_definition
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.views.contexts import build_editor_header_context
+from apps.playbooks.publication import lint_revision
+from apps.playbooks.views.editing import build_header_context
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.views.environment_selection import select_environment
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
@@ -110,7 +111,8 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     # An incident supplies the environment. Otherwise the form preselects one, if any is available.
     has_environment = bool(incident or form.data.get("environment"))
     context = {
-        **build_editor_header_context(playbook, "try", person),  # "try" is the editor's dry run tab
+        **build_header_context(playbook, "dry_run", person),
+        "error_count": len(lint_revision(revision).errors),
         "revision": revision,
         "options_form": form,
         "has_environments": has_environment,

@@ -1,0 +1,100 @@
+"""Merge two people's changes to a playbook's YAML, and describe their conflicts in the editor's words."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from apps.accounts.models import Person
+from apps.core.editing.authors import Authors, Item
+from apps.core.editing.forms import ConflictRow
+from apps.core.editing.merge import Conflict, Merger, Side
+from apps.core.exceptions import ApplicationError
+from apps.playbooks.definition.labels import get_label
+from apps.playbooks.editor.edit_text import read_document, set_fields
+from apps.playbooks.editor.step_order import set_steps
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+
+# Two removed approvers could add up to no approval, and two added conditions to a step that never runs.
+ATOMIC_FIELDS = frozenset({"all_of", "any_of", "reviewers", "only_if", "services", "organisations"})
+COMMENT_RE = re.compile(r"(?<!\S)# .*")
+
+
+def merge_yaml(
+    base: str, ours: str, theirs: str, authors: Authors, choices: Mapping[str, Side]
+) -> tuple[str, list[Conflict]]:
+    """Return the merged YAML and the open conflicts. Raises `ApplicationError` if the changes are invalid together."""
+    merger = Merger(choices, ATOMIC_FIELDS, authors)
+    document = merger.merge(read_document(base), read_document(ours), read_document(theirs))
+    if merger.conflicts:
+        return theirs, merger.conflicts
+    try:
+        content = _merge_lines(base, ours, theirs, document) or _write_document(base, ours, theirs, document)
+        parse(content)
+    except InvalidPlaybookError as error:
+        raise ApplicationError(
+            f"Your changes do not fit those that someone else has saved. {error.problems[0].message} "
+            "Open the draft in a new window to compare."
+        ) from error
+    return content, []
+
+
+def _merge_lines(base: str, ours: str, theirs: str, document: object) -> str:
+    """Return the line-by-line merge, which keeps both sides' comments and layout, if it yields `document`."""
+    merger = Merger()
+    content = "\n".join(merger.merge(*(text.split("\n") for text in (base, ours, theirs))) or [])
+    with suppress(InvalidPlaybookError):
+        if not merger.conflicts and read_document(content) == document:
+            return content
+    return ""
+
+
+def _write_document(base: str, ours: str, theirs: str, document: dict[str, object]) -> str:
+    """Write `document` into their YAML. Comments that only our side has are appended, because their place is lost."""
+    fields = dict.fromkeys(read_document(theirs)) | document
+    steps = fields.pop("steps")
+    content = set_steps(set_fields(theirs, fields), steps if isinstance(steps, list) else [])
+    comments = [comment for comment in COMMENT_RE.findall(ours) if comment not in base and comment not in content]
+    return "\n".join([content.rstrip("\n"), *comments, ""]) if comments else content
+
+
+def describe_conflicts(conflicts: Sequence[Conflict], viewer: Person) -> list[ConflictRow]:
+    author_ids = [conflict.author_id for conflict in conflicts if conflict.author_id]
+    people = Person.objects.filter(organisation_id=viewer.organisation_id, pk__in=author_ids)
+    names = {str(person.pk): person.name for person in people}
+    return [
+        ConflictRow(
+            key=conflict.key,
+            label=_describe_path(conflict),
+            ours=_format_value(conflict.ours),
+            theirs=_format_value(conflict.theirs),
+            author=names.get(conflict.author_id, ""),
+            is_own=conflict.author_id == str(viewer.pk),
+        )
+        for conflict in conflicts
+    ]
+
+
+def _describe_path(conflict: Conflict) -> str:
+    """Return a location such as `Steps › “Purge the cache” › Prefix`."""
+    parts, field_path = [], ""
+    for part in conflict.path:
+        if isinstance(part, Item):
+            parts.append(f"“{part.name[:60]}”" if part.name else "Entry")
+        else:
+            field_path += f".{part}"
+            if part not in ("with", "items"):
+                parts.append(get_label(field_path).title)
+    return " › ".join([*parts, "Order"] if conflict.is_order else parts)
+
+
+def _format_value(value: object) -> str:
+    if isinstance(value, dict):
+        return "\n".join(f"{get_label(name).title}: {_format_value(child)}" for name, child in value.items())
+    if isinstance(value, list):
+        return "\n".join(map(_format_value, value)) or "None"
+    if isinstance(value, bool):
+        return "Yes" if value else "No"
+    return "" if value is None else str(value)

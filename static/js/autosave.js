@@ -1,0 +1,159 @@
+// <form id="editor" data-autosave="scope">: saves as the user types. See apps/core/editing/forms.py for the other side.
+// Input stays in localStorage until the server has it, and any page with the same scope offers to restore it.
+// A request that got no answer is repeated unchanged before newer input is sent, because it may have been applied.
+{
+  const DEBOUNCE_MS = 500;
+  const RETRY_MS = 5000;
+  const form = document.querySelector("form[data-autosave]");
+  const storagePrefix = `autosave:${form?.dataset.autosave}:`;
+  const storageKey = storagePrefix + Math.random(); // one entry per page load
+  const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
+  const getEntries = () => [...new FormData(form)].filter(([name]) => name !== "csrfmiddlewaretoken");
+  const withToken = (entries) => [...entries, ["csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value]];
+  const withStorage = (callback) => {
+    try {
+      return callback(localStorage);
+    } catch { // a private window or a full disk; the page still warns before it is left
+      return null;
+    }
+  };
+  let isDirty = false; // there is input that was not sent yet
+  let isRefused = false; // the server found errors or conflicts in the last input
+  let unanswered = null; // the entries of the request that is in flight or failed
+  let queue = Promise.resolve();
+  let timer;
+  let isLeaving = false;
+
+  const isUnsaved = () => isDirty || isRefused || unanswered;
+  const showState = (...content) => document.getElementById("save-state").replaceChildren(...content);
+  const showProblem = (text, ...more) => showState(create("span", { className: "text-danger", textContent: text }), ...more);
+  const store = () => withStorage((storage) => isUnsaved()
+    ? storage.setItem(storageKey, JSON.stringify({ at: Date.now(), url: form.getAttribute("action"), unanswered, entries: getEntries() }))
+    : storage.removeItem(storageKey));
+
+  // Returns the new base, or none if the input was refused, and the problems to show. Throws without a usable answer.
+  async function post(url, entries) {
+    const body = new URLSearchParams(withToken([...entries, ["operation", "autosave"]]));
+    const response = await fetch(url, { method: "POST", body, redirect: "manual", signal: AbortSignal.timeout(30000) });
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    const problems = page.getElementById("save-problems");
+    if (!problems) throw Object.assign(new Error("Not saved"), { response });
+    const base = page.querySelector("[name=base]");
+    return { base: base?.value, pageUrl: base?.dataset.url, problems };
+  }
+
+  async function sendInput() {
+    while (unanswered || isDirty) {
+      if (!unanswered) [unanswered, isDirty] = [getEntries(), false];
+      store();
+      const { base, pageUrl, problems } = await post(form.getAttribute("action"), unanswered);
+      [unanswered, isRefused] = [null, base === undefined];
+      if (!isRefused) {
+        for (const input of document.getElementsByName("base")) input.value = base;
+        history.replaceState(null, "", pageUrl);
+      }
+      store();
+      const shown = document.getElementById("save-problems");
+      if (!shown.isEqualNode(problems)) shown.replaceWith(problems);
+      for (const field of form.querySelectorAll("[aria-invalid]")) field.removeAttribute("aria-invalid");
+      for (const error of form.querySelectorAll(".field-error")) error.remove();
+      for (const link of problems.querySelectorAll("a[href^='#']")) document.getElementById(link.hash.slice(1))?.setAttribute("aria-invalid", "true");
+      if (isRefused) showState(create("a", { className: "text-danger", href: "#save-problems", textContent: "Not saved" }));
+      else showState("Saved");
+      form.dispatchEvent(new Event(isRefused ? "autosave:refused" : "autosave:saved", { bubbles: true }));
+    }
+  }
+
+  function showFailure({ response }) {
+    // A redirect leads to the sign-in page. A 403 follows a new sign-in in another window, which changes the CSRF token.
+    if (response?.type === "opaqueredirect" || response?.status === 403) {
+      const link = create("a", { href: location.href.split("#")[0], textContent: "Sign in again" });
+      link.dataset.leave = "";
+      return showProblem("Not saved. Your text is kept in this browser. ", link);
+    }
+    if (response && response.status < 500 && response.status !== 429) { // refused outright, so newer input may go first
+      [unanswered, isRefused] = [null, true];
+      return showProblem(`Not saved. The server returned ${response.status}.`);
+    }
+    showProblem("Not saved. Your text is kept in this browser. Retrying…");
+    timer = setTimeout(save, RETRY_MS);
+  }
+
+  function save() {
+    clearTimeout(timer);
+    return (queue = queue.then(sendInput).catch(showFailure));
+  }
+
+  // Submits stored input as a normal form, so that the next page shows any errors or conflicts with the input in place.
+  async function restore(key, { url, unanswered: earlier, entries }) {
+    const { base } = earlier ? await post(url, earlier) : {};
+    const replay = create("form", { method: "post", action: url, hidden: true });
+    for (const [name, value] of withToken(entries)) replay.append(create("input", { type: "hidden", name, value: name === "base" ? base ?? value : value }));
+    document.body.append(replay);
+    markSubmitted(key);
+    HTMLFormElement.prototype.submit.call(replay);
+  }
+
+  // The next editor page either confirms the submitted input or shows it again, so it may then drop the stored copy.
+  function markSubmitted(key) {
+    isLeaving = true;
+    withStorage(() => sessionStorage.setItem("autosave:submitted", key));
+  }
+
+  function offerRestore(key, stored) {
+    const banner = create("div", { className: "banner banner-warning" });
+    const addButton = (textContent, onclick) => banner.append(create("button", { type: "button", className: "button button-small", textContent, onclick }));
+    banner.append(create("p", { textContent: `This browser has changes from ${new Date(stored.at).toLocaleString()} that were not saved.` }));
+    addButton("Restore changes", () => restore(key, stored).catch(showFailure));
+    addButton("Discard changes", () => (localStorage.removeItem(key), banner.remove()));
+    form.before(banner);
+  }
+
+  // Only the answer to the submission proves that it arrived: not a reload, and not the page after a sign-in.
+  const submittedKey = withStorage(() => sessionStorage.getItem("autosave:submitted"));
+  if (submittedKey) {
+    const { type, responseStatus = 200 } = performance.getEntriesByType("navigation")[0];
+    if (type === "navigate" && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell")) localStorage.removeItem(submittedKey);
+    sessionStorage.removeItem("autosave:submitted");
+  }
+
+  if (form) {
+    document.querySelector("[data-save]").hidden = true;
+    for (const key of withStorage((storage) => Object.keys(storage)) ?? []) {
+      if (key.startsWith(storagePrefix)) offerRestore(key, JSON.parse(localStorage.getItem(key)));
+    }
+    isRefused = Boolean(document.querySelector("#save-problems [role=alert]"));
+    store();
+
+    form.addEventListener("input", ({ target }) => {
+      if (target.type === "search") return;
+      [isDirty, isLeaving] = [true, false];
+      store();
+      if (!unanswered) showState("Saving…");
+      clearTimeout(timer);
+      timer = setTimeout(save, DEBOUNCE_MS);
+    });
+    addEventListener("online", save);
+    addEventListener("pageshow", ({ persisted }) => persisted && location.reload()); // its base would be out of date
+    addEventListener("beforeunload", (event) => isUnsaved() && !isLeaving && event.preventDefault());
+
+    // Links and forms wait for pending input, so that the next page shows it.
+    document.addEventListener("click", async (event) => {
+      const link = event.target.closest("a[href]:not([href^='#'], [target], [download])");
+      if (!link || event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey) return;
+      if ("leave" in link.dataset) return void (isLeaving = true);
+      if (!isDirty && !unanswered) return;
+      event.preventDefault();
+      await save();
+      location.assign(link.href);
+    });
+    document.addEventListener("submit", async (event) => {
+      const { target, submitter } = event;
+      if (submitter?.matches("[data-save]")) return event.preventDefault(), save(); // Enter in a field
+      if (!isDirty && !unanswered) return target === form && markSubmitted(storageKey);
+      event.preventDefault();
+      await save();
+      if (!isDirty && !unanswered) target.requestSubmit(submitter?.isConnected ? submitter : undefined);
+    }, { capture: true });
+  }
+}
