@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Sequence
 
 from apps.approvals.rules.precedence import satisfies
 from apps.approvals.rules.slots import ApprovalRequirement
 from apps.approvals.rules.vocabulary import SEVERITIES
 from apps.playbooks.definition.approval_rule import build_rule
-from apps.playbooks.definition.playbook import Approvals, Definition
+from apps.playbooks.definition.playbook import ActionStep, Approvals, Definition, GateStep, HumanStep, Step
 
 
 def find_weakening(new: Definition, current: Definition | None, approver_roles: Iterable[str]) -> str:
@@ -29,16 +30,33 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
 
 def _keeps_step_approvals(new: Definition, current: Definition) -> bool:
     """Return True if each step approval in `current` has its own counterpart in `new` that is at least as strict."""
-    unmatched = [_get_requirement(step.approvals) for step in new.steps if step.approvals]
-    for step in current.steps:
+    unmatched = {index: _get_requirement(step.approvals) for index, step in enumerate(new.steps) if step.approvals}
+    for position, step in enumerate(current.steps):
         if not step.approvals:
             continue
-        step_requirement = _get_requirement(step.approvals)
-        counterpart = next((candidate for candidate in unmatched if satisfies(candidate, step_requirement)), None)
-        if counterpart is None:
+        requirement = _get_requirement(step.approvals)
+        counterparts = (
+            index
+            for index, candidate in unmatched.items()
+            if satisfies(candidate, requirement)
+            and (not isinstance(step, GateStep) or _guards_as_much(new.steps, index, current.steps, position))
+        )
+        if (counterpart := next(counterparts, None)) is None:
             return False
-        unmatched.remove(counterpart)
+        del unmatched[counterpart]
     return True
+
+
+def _guards_as_much(new: Sequence[Step], new_index: int, current: Sequence[Step], index: int) -> bool:
+    """Return True unless the gate at `index` gained a condition, or a step that it guarded now runs before it."""
+    moved_ahead = (_count_work(new[:new_index]) - _count_work(current[:index])) & _count_work(current[index:])
+    return set(new[new_index].only_if) <= set(current[index].only_if) and not moved_ahead
+
+
+def _count_work(steps: Sequence[Step]) -> Counter[str]:
+    """Count the steps that change something: actions by what they call, and manual steps by their instructions."""
+    actions = [step.use for step in steps if isinstance(step, ActionStep) and not step.is_message]
+    return Counter(actions + [step.instructions for step in steps if isinstance(step, HumanStep)])
 
 
 def _get_requirement(approvals: Approvals) -> ApprovalRequirement:
