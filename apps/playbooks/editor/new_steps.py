@@ -45,13 +45,13 @@ REFERENCES = tuple(f"{{{name}}}" for name in PLACEHOLDER_TYPES)
 class Purpose(StrEnum):
     """The headings of the step picker, in display order."""
 
-    DEPLOY = "Roll back or deploy"
     MANUAL = "Manual and approval"
-    VERIFY = "Verify"
-    NOTIFY = "Notify people"
+    DEPLOY = "Roll back or deploy"
     FLAGS = "Feature flags"
     DATA = "Data"
     CONFIGURATION = "Configuration and caches"
+    NOTIFY = "Notify people"
+    VERIFY = "Verify"
     OTHER = "Other systems"
 
 

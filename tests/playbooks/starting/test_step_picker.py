@@ -23,7 +23,7 @@ def choices(mavericks: Any) -> list[StepChoice]:
 
 
 def test_connected_steps_come_first_and_the_others_stay_listed(choices: list[StepChoice]) -> None:
-    assert choices[0] == StepChoice("use:hosting.rollback", "Roll back production", Purpose.DEPLOY, "Hosting: Vercel")
+    assert choices[2] == StepChoice("use:hosting.rollback", "Roll back production", Purpose.DEPLOY, "Hosting: Vercel")
     assert choices == sorted(choices, key=lambda choice: not choice.is_connected)
     is_connected = {choice.step_type: choice.is_connected for choice in choices}
     assert is_connected["use:media.request"]
