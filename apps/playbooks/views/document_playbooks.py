@@ -16,8 +16,8 @@ from apps.playbooks.documents.import_document import Outline
 from apps.playbooks.documents.instructions import Effect
 from apps.playbooks.documents.placeholders import BlankConverter
 from apps.playbooks.documents.steps import DraftStep
-from apps.playbooks.editor.conversion_choices import ROLLBACK_USE, Connections
-from apps.playbooks.editor.new_steps import list_connections
+from apps.playbooks.editor.conversion_choices import Connections
+from apps.playbooks.editor.new_steps import ROLLBACK_USE, list_connections
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Document
 from apps.playbooks.views import presenters
