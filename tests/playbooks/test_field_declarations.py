@@ -84,9 +84,9 @@ def test_new_field_round_trips_and_is_in_schema() -> None:
 @pytest.mark.usefixtures("_extra_fields")
 def test_new_field_appears_in_diff() -> None:
     sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(MINIMAL_PLAYBOOK + EXTRA_YAML)).sentences
-    assert "What people say then changed from none to Calm is contagious." in sentences
-    assert "Wise words: added One step at a time." in sentences
-    assert "How many ring the bell changed from none to 3." in sentences
+    assert "What people say then added: “Calm is contagious”." in sentences
+    assert "Wise words: Entry “One step at a time” added." in sentences
+    assert "How many ring the bell added: “3”." in sentences
 
 
 @pytest.mark.usefixtures("_extra_fields")

@@ -55,7 +55,8 @@ def test_step_approvals_round_trip_through_yaml_and_json(text):
 def test_step_approvals_affect_content_hash_and_diff():
     assert content_hash(parse(WITH_STEP_APPROVALS)) != content_hash(parse(MINIMAL_PLAYBOOK))
     sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(WITH_STEP_APPROVALS)).sentences
-    assert sentences == ("Step 3 required approvers changed from none to 2 of founder, cto, expires after 60 min.",)
+    assert len(sentences) == 1
+    assert "Step approval added: “Approvers: 2 of Founder, Cto ↵ Request expiry (minutes): 60”." in sentences[0]
 
 
 @pytest.mark.parametrize(

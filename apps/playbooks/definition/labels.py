@@ -68,7 +68,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "turns_off": ("Disables", "Slug of the state that an earlier step enabled."),
     "usual_seconds": ("Typical duration (seconds)", ""),
     "gives_up_seconds": ("Timeout (seconds)", ""),
-    "evidence": ("Evidence required", ""),
+    "evidence": ("Requires evidence", ""),
     "restores": ("Restores a database", ""),
     "replaces": ("Original instructions", ""),
     "risk": ("Risk", ""),
@@ -129,7 +129,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "contains": ("Expected response text", ""),
     "header": ("Expected headers", ""),
     "json": ("Expected response fields", ""),
-    "within_seconds": ("Timeout (seconds)", ""),
+    "within_seconds": ("Must pass within (seconds)", ""),
     "holds_minutes": ("Must keep passing for (minutes)", ""),
     "check.use": ("Provider check (instead of a URL)", ""),
 }

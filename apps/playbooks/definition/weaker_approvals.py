@@ -28,6 +28,13 @@ def find_weakening(new: Definition, current: Definition | None, approver_roles: 
     return ""
 
 
+def is_weaker(new: Approvals | None, current: Approvals | None) -> bool:
+    """Return whether `new` requires fewer or different approvers. A first rule is weak if it requires no one."""
+    if new is None or current is None:
+        return new is None or new.needs_no_approval
+    return not satisfies(_get_requirement(new), _get_requirement(current))
+
+
 def _keeps_step_approvals(new: Definition, current: Definition) -> bool:
     """Return True if each step approval in `current` has its own counterpart in `new` that is at least as strict."""
     unmatched = {index: _get_requirement(step.approvals) for index, step in enumerate(new.steps) if step.approvals}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
@@ -112,11 +113,9 @@ def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> d
 
 def _build_changes_context(revision: Revision) -> dict[str, object]:
     previous = revision.playbook.revisions.filter(number__lt=revision.number, state="published").first()
-    diff = None
-    if previous is not None:
-        definitions = library.get_definition(previous), library.get_definition(revision)
-        diff = diff_playbooks(*definitions, old_text=previous.content, new_text=revision.content)
-    return {"previous_revision": previous, "diff": build_diff_context(diff)}
+    old, old_text = (library.get_definition(previous), previous.content) if previous else (None, None)
+    diff = diff_playbooks(old, library.get_definition(revision), old_text=old_text, new_text=revision.content)
+    return {"previous_revision": previous, "diff": build_diff_context(diff, revision.organisation_id)}
 
 
 def _build_definition_context(playbook: Playbook, revision: Revision, person: Person) -> dict[str, object]:
@@ -136,9 +135,9 @@ def _build_definition_context(playbook: Playbook, revision: Revision, person: Pe
     }
 
 
-def build_diff_context(diff: Difference | None) -> dict[str, object] | None:
+def build_diff_context(diff: Difference | None, organisation_id: UUID) -> dict[str, object] | None:
     if diff is None:
         return None
-    sentences = presenters.build_change_rows(diff.sentences)
-    lines = presenters.build_diff_rows(diff)
-    return {"sentences": sentences, "lines": lines, "is_empty": diff.is_empty}
+    rows = [(change, presenters.split_values(change)) for change in diff.list_changes(get_role_names(organisation_id))]
+    risky_rows = [row for row in rows if row[0].risk]
+    return {"rows": rows, "risky_rows": risky_rows, "lines": presenters.build_diff_rows(diff)}

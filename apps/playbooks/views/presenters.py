@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from difflib import SequenceMatcher
 
 from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
@@ -12,7 +13,6 @@ from apps.playbooks.definition.labels import ON_FAILURE_LABELS
 from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import (
     ActionStep,
-    Approvals,
     Check,
     CheckStep,
     Definition,
@@ -21,12 +21,13 @@ from apps.playbooks.definition.playbook import (
     Step,
     Trigger,
 )
-from apps.playbooks.file_format.difference import Difference, format_approvers
+from apps.playbooks.file_format.difference import Change, Difference
+from apps.playbooks.file_format.difference_fields import format_approvers
 from apps.playbooks.file_format.writer import serialize_step
 from apps.playbooks.linter.destructive_steps import is_destructive
 from rollback_portal.sdk.aliases import match_keys
 
-CHANGE_SEPARATOR_RE = re.compile(r"(?<=:) |(?:(?<=changed|renamed)|(?<=increased|decreased)) (?=from )")
+WORD_RE = re.compile(r"\w+|\W")
 
 
 @dataclass
@@ -158,7 +159,7 @@ def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tup
     if step.approvals is None:
         return []
     deadline = f", due within {step.approvals.due_minutes} min" if step.approvals.due_minutes else ""
-    return [("Required approvers", _describe_approvers(step.approvals, role_names) + deadline)]
+    return [("Required approvers", format_approvers(step.approvals, role_names) + deadline)]
 
 
 def describe_check(check: Check) -> str:
@@ -183,10 +184,6 @@ def describe_check(check: Check) -> str:
     return f"{target}, expects {', '.join(expectations)} within {check.within_seconds}s"
 
 
-def _describe_approvers(rule: Approvals, role_names: Mapping[str, str]) -> str:
-    return "No approval required" if rule.needs_no_approval else format_approvers(rule, role_names)
-
-
 def describe_trigger(trigger: Trigger) -> str:
     """Describe a trigger, such as "Errors spike (error rate above 5 for 10 min)"."""
     condition = trigger.signal.replace("_", " ")
@@ -204,14 +201,16 @@ def describe_trigger(trigger: Trigger) -> str:
     return trigger.text or condition
 
 
-def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
-    """Split change descriptions into a bold subject (`fact`) and its detail, for the `parts/_difference` template."""
-    rows = []
-    for sentence in changes:
-        # Split only once, because the old and new values may contain separators too.
-        fact, *detail = CHANGE_SEPARATOR_RE.split(sentence, maxsplit=1)
-        rows.append({"fact": fact, "text": "".join(detail)})
-    return rows
+def split_values(change: Change) -> list[tuple[str, list[tuple[str, bool]]]]:
+    """Return "Before" and "After", each with its value as (text, whether it differs) runs. Empty if either is unset."""
+    if not (change.before and change.after):
+        return []
+    before, after = WORD_RE.findall(change.before), WORD_RE.findall(change.after)
+    runs = SequenceMatcher(None, before, after).get_opcodes()
+    return [
+        ("Before", [("".join(before[start:end]), tag != "equal") for tag, start, end, _, _ in runs if start < end]),
+        ("After", [("".join(after[start:end]), tag != "equal") for tag, _, _, start, end in runs if start < end]),
+    ]
 
 
 def build_diff_rows(diff: Difference) -> list[dict[str, object]]:

@@ -1,0 +1,125 @@
+"""Decide from two definitions which of their differences a reviewer should read first."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from enum import Enum
+from functools import cached_property
+from typing import Any
+
+from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
+from apps.playbooks.definition.approval_rule import get_playbook_impacts
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.effects import predict_step_operations
+from apps.playbooks.definition.playbook import ActionStep, Definition, Step
+from apps.playbooks.definition.vocabulary import DataLoss, OnFailure
+from apps.playbooks.definition.weaker_approvals import is_weaker
+
+DESCRIPTIVE_STEP_FIELDS = frozenset({"name", "usual_seconds", "replaces", "changes", "expect"})
+
+
+class ChangeRisk(Enum):
+    """Why a change is risky, most serious first. The values are labels."""
+
+    APPROVALS = "Weaker approvals"
+    IRREVERSIBLE = "Irreversible step"
+    DATA_LOSS = "Data loss"
+    RESTORE = "Changes data"
+    FAILURES = "Failures ignored"
+    SAFEGUARD = "Affects a safeguard"
+    EFFECT = "Different effect"
+    ORDER = "Different order"
+    SCOPE = "Wider scope"
+    TRIGGERS = "Different triggers"
+
+
+IMPACT_RISKS = {DESTRUCTIVE: ChangeRisk.IRREVERSIBLE, DATA_LOSS: ChangeRisk.DATA_LOSS, RESTORE: ChangeRisk.RESTORE}
+
+
+@dataclass(frozen=True)
+class RiskAssessor:
+    old: Definition | None
+    new: Definition
+
+    def assess(self, path: str, old: Any, new: Any, steps: tuple[Step, ...]) -> ChangeRisk | None:
+        """Return the risk of replacing the value at `path`. An added entry has no `old`, and a removed one no `new`.
+
+        `steps` are the versions of the step that has this value, if any.
+        """
+        segments = path.split(".")
+        if "approvals" in segments or path == "reviewers":
+            return ChangeRisk.APPROVALS if _weakens_approvals(segments[-1], old, new) else None
+        if "losses" in segments or path == "recovery.data_loss":
+            return ChangeRisk.DATA_LOSS
+        if path == "recovery":
+            return ChangeRisk.DATA_LOSS if (old or new).data_loss != DataLoss.NEVER else None
+        if isinstance(old, Step) and new is None:
+            return ChangeRisk.APPROVALS if old.approvals else self._assess_steps(old)
+        if isinstance(new, Step) and old is None:
+            risk = self._assess_steps(new)
+            is_expected_effect = risk is ChangeRisk.EFFECT and self.old is None  # every playbook has one
+            return None if risk is ChangeRisk.SAFEGUARD or is_expected_effect else risk
+        if steps:
+            return self._assess_step_field(segments[-1], old, new, steps)
+        return _assess_setting(segments, old, new) if self.old else None
+
+    def _assess_step_field(self, name: str, old: Any, new: Any, steps: tuple[Step, ...]) -> ChangeRisk | None:
+        if new is OnFailure.CONTINUE:
+            return ChangeRisk.FAILURES
+        is_stricter = (name == "evidence" and new) or (old is OnFailure.CONTINUE and new is not OnFailure.COMPENSATE)
+        if name in DESCRIPTIVE_STEP_FIELDS or is_stricter:
+            return None
+        return ChangeRisk.SAFEGUARD if name == "evidence" else self._assess_steps(*steps)
+
+    def _assess_steps(self, *steps: Step) -> ChangeRisk | None:
+        """Return the risk of changing these steps. A step without an effect of its own checks or prepares another."""
+        impacts = get_playbook_impacts(replace(self.new, steps=steps, losses=()), get_installed_catalogue())
+        if impacts:
+            return next(risk for impact, risk in IMPACT_RISKS.items() if impact in impacts)
+        if all(map(_is_message, steps)):
+            return None
+        return ChangeRisk.SAFEGUARD if self._steps_with_effect.isdisjoint(map(id, steps)) else ChangeRisk.EFFECT
+
+    @cached_property
+    def _steps_with_effect(self) -> set[int]:
+        """The `id()` of each step that has an effect of its own. Steps with parameters are not hashable."""
+        return {
+            id(step)
+            for definition in filter(None, (self.old, self.new))
+            for step, operation in zip(definition.steps, predict_step_operations(definition), strict=True)
+            if operation
+        }
+
+
+def assess_move(entry: object, passed: list[Any]) -> ChangeRisk | None:
+    """Return the risk of moving a list entry past others. The position of a message cannot affect a run."""
+    is_harmless = not isinstance(entry, Step) or _is_message(entry) or all(map(_is_message, passed))
+    return None if is_harmless else ChangeRisk.ORDER
+
+
+def _weakens_approvals(name: str, old: Any, new: Any) -> bool:
+    if name in ("approvals", "approvers"):
+        return is_weaker(new, old)
+    return name in ("reviewers", "told_after") and not set(old or ()) <= set(new)
+
+
+def _assess_setting(segments: list[str], old: Any, new: Any) -> ChangeRisk | None:
+    """Return the risk of a change outside the steps, approvals and data losses."""
+    match segments:
+        case ["triggers", *_]:
+            return ChangeRisk.TRIGGERS
+        case ["kind" | "keeps_release"] | ["inputs", "default" | "choices"]:
+            return ChangeRisk.EFFECT
+        case ["only_practice"] if old:
+            return ChangeRisk.SCOPE
+        case ["fits", _] if old and not (new and set(new) <= set(old)):  # an empty list means all
+            return ChangeRisk.SCOPE
+        case ["safeguards" | "when_not_to_use" | "if_it_fails" | "verification"] | ["verification", "items"] if old:
+            return ChangeRisk.SAFEGUARD
+        case ["verification", "from_minutes" | "until_minutes"]:
+            return ChangeRisk.SAFEGUARD
+    return None
+
+
+def _is_message(step: object) -> bool:
+    return isinstance(step, ActionStep) and step.is_message
