@@ -214,8 +214,12 @@ def _match_records(document: Document, imported: ImportResult) -> dict[int, dict
 def _is_up_to_date(document: Document, draft: Draft) -> bool:
     """Return True if the stored draft was built from these steps and choices, whichever importer version built it."""
     record = document.import_report["drafts"].get(str(draft.key), {})
-    # "hash" is of the imported content. "latest" is of a newer import, which could not overwrite a changed draft.
-    return record.get("steps") == _digest_steps(draft) and record.get("latest") in (None, record["hash"])
+    return record.get("steps") == _digest_steps(draft) and not has_diverged(record)
+
+
+def has_diverged(record: Mapping[str, str]) -> bool:
+    """Return True if a later import ("latest") differs from the stored one, but could not overwrite a changed draft."""
+    return record.get("latest") not in (None, record["hash"])
 
 
 def _is_edited(revision: Revision, record: dict[str, str]) -> bool:

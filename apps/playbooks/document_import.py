@@ -200,6 +200,7 @@ def _apply_changes(
         if line in sections and correction in ROLES_BY_CATEGORY:  # correcting a heading sets its section's role
             new_roles[line] = ROLES_BY_CATEGORY[correction]
 
+    sections |= {part.line: part for section in sections.values() for part in section.bold_parts}
     unknown_lines = sorted(new_roles.keys() - sections.keys())
     if unknown_lines:
         raise _build_error(f"No section starts at line {unknown_lines[0]}.", "roles")
@@ -211,6 +212,13 @@ def _apply_changes(
         # A new role resets the choices within the section, except which steps to automate if it still has steps.
         may_have_steps = role is None or role in STEP_ROLES
         choices = choices.with_role(sections[line].lines, role, keeps_corrections=may_have_steps)
+        parent = sections[line].parent
+        if role and parent and sections[line] in parent.bold_parts:  # splitting it off must not change the other text
+            later_role = Role.STEPS if parent.role in STEP_ROLES else parent.role
+            kept_roles = {part.line: later_role for part in parent.bold_parts if part.line > line}
+            if parent.role is Role.PROCEDURE and not parent.sections:
+                kept_roles[parent.line] = Role.PROCEDURE
+            choices = replace(choices, roles={**kept_roles, **choices.roles})
 
     all_discarded = _merge_discarded(choices, newly_discarded, new_roles).difference(changes.restore)
     return replace(choices, corrections={**choices.corrections, **changes.corrections}, discarded=all_discarded)
@@ -327,9 +335,17 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
 
     questions = list_questions(document, imported.outline, viewer=None) if imported.outline else []
     question_reports = []
+    # An edited draft keeps its sections whatever the new choices are, so only an answer settles its question.
+    diverged = {record["slug"] for record in drafts_by_line.values() if document_drafts.has_diverged(record)}
+    previous = document.import_report.get("unconfirmed", {})
+    unconfirmed = {
+        slug: previous[slug] for slug in diverged & previous.keys() if previous[slug]["id"] not in choices.answers
+    }
     for question in questions:
         draft_slugs = [drafts_by_line[str(first_line)]["slug"] for first_line in question.draft_keys]
         question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
+        if question.kind is QuestionKind.JOINED_SECTIONS and question.answer is None:
+            unconfirmed = {slug: {"id": question.id, "text": question.text} for slug in draft_slugs} | unconfirmed
     line_reports = []
     for entry in imported.entries:
         draft_slug = stored_slug_by_proposed.get(entry.draft, "")
@@ -339,5 +355,6 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
         "left_out": list(imported.omissions),
         "drafts": drafts_by_line,
         "questions": question_reports,
+        "unconfirmed": unconfirmed,  # the open question about joined sections, by draft slug
     }
     document.save(update_fields=["import_report", "corrections", "choices"])

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import TypedDict
 
 from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library, upkeep
-from apps.playbooks.linter.findings import Finding
+from apps.playbooks.linter.findings import WARNING, Finding
 from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
 from apps.timeline.audit_log import System
 
 MAX_REASON_LENGTH = 2000
+SECTIONS_UNCONFIRMED = "sections_unconfirmed"
+UNCHECKED_IMPORT = {"id": "unchecked", "text": "Do all of its sections run? The version that imported it did not ask."}
 
 
 class StoredJustification(TypedDict):
@@ -51,9 +53,22 @@ def lint_revision(revision: Revision) -> LintReport:
     # Overdue reviews and drills are reported only for the revision that is currently published.
     is_current = revision.playbook.published_id == revision.pk
     stale_reasons = upkeep.list_current_stale_reasons(revision.playbook).items() if is_current else ()
-    return build_report(
+    report = build_report(
         library.get_definition(revision), library.build_catalogue(revision.organisation_id, stale_reasons)
     )
+    return replace(report, findings=(*report.findings, *_check_sections_confirmed(revision)))
+
+
+def _check_sections_confirmed(revision: Revision) -> Iterator[Finding]:
+    """Warn about an imported draft until its author confirms that all the sections with commands run."""
+    document = revision.document if revision.state == "draft" else None
+    if document is None or document.import_report.get("questions") == []:  # playbook YAML raises no questions
+        return
+    slug = revision.playbook.slug
+    if question := document.import_report.get("unconfirmed", {slug: UNCHECKED_IMPORT}).get(slug):
+        message = f"This draft was imported from a runbook. {question['text']}"
+        advice = "Remove any last resort or alternative. Answer on the import page, or justify this warning."
+        yield Finding(WARNING, SECTIONS_UNCONFIRMED, message, advice, key=f"{document.pk.hex}-{question['id']}")
 
 
 def get_previous_justifications(playbook: Playbook) -> dict[str, StoredJustification]:

@@ -1,7 +1,7 @@
 """The author's choices about a document, and the questions that the importer asks where it is unsure.
 
-A draft is a pure function of the document and these choices. Every question has a safe default, which applies until it
-is answered.
+A draft is a pure function of the document and these choices. Every question has a default, which applies until it is
+answered.
 """
 
 from __future__ import annotations
@@ -114,6 +114,7 @@ class QuestionKind(StrEnum):
     SECTION = "section"  # whether a section's instructions are steps
     SKIPPED_SECTION = "skipped_section"  # a numbered section that is not in the same draft as its siblings
     COMMAND = "command"  # a command that is in no step, although its section has or holds steps
+    JOINED_SECTIONS = "joined_sections"  # whether all the sections that a draft takes commands from run
     ROLLS_BACK_TWICE = "rolls_back_twice"
     NO_ROLLBACK = "no_rollback"
     RISK = "risk"
@@ -140,6 +141,7 @@ OPTIONS: Mapping[QuestionKind, Mapping[str, str]] = {
         BlockCategory.BACKGROUND.value: "Leave out of the steps",
         BlockCategory.STEP.value: "Add to the steps",
     },
+    QuestionKind.JOINED_SECTIONS: {IN_ORDER: ORDER_OPTIONS[IN_ORDER]},  # to disagree, the author changes a role
     QuestionKind.ROLLS_BACK_TWICE: ORDER_OPTIONS,
     QuestionKind.NO_ROLLBACK: {KEEP: "Keep the draft", DISCARD: "Discard the draft"},
     QuestionKind.RISK: {
@@ -166,6 +168,7 @@ class ImportQuestion:
     answer: str | None = None
     draft_keys: tuple[int, ...] = ()
     other_lines: tuple[int, ...] = ()
+    sections: tuple[Section, ...] = ()  # those that a JOINED_SECTIONS question lists, in the order of the steps
 
     @property
     def lines(self) -> tuple[int, ...]:

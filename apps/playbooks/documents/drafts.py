@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -31,7 +32,7 @@ from apps.playbooks.documents.roles import Role
 from apps.playbooks.documents.sections import COMMAND_NAME_WORDS, Section
 from apps.playbooks.documents.source import MAX_LINES
 from apps.playbooks.documents.steps import DraftStep, link_steps, truncate_name
-from apps.playbooks.documents.structure import list_titles
+from apps.playbooks.documents.structure import MAX_LISTED_TITLES, list_titles
 from apps.playbooks.documents.topics import HOTFIX_RE, LAST_RESORT_RE, WAYS_RE, detect_role, is_generic_title
 from apps.playbooks.file_format.fields import MAX_ENTRIES
 
@@ -229,12 +230,33 @@ class DraftSelector:
             steps = link_steps(flagged_steps)  # these derive from the unlinked steps, so link them too
         draft = replace(draft, steps=steps)
         questions.extend(self._iter_risk_questions(draft))
+        if joined_question := self._ask_about_joined_sections(draft):
+            questions.append(joined_question)
 
         has_rollback = any(_is_rollback(step) for step in draft.steps)
         if not has_rollback and not HOTFIX_RE.search(draft.name):  # a hotfix is not expected to roll back
             text = f"No step of “{draft.name}” is recognised as a rollback. Is it a complete procedure?"
             questions.append(self.choices.build_question(QuestionKind.NO_ROLLBACK, draft.key, text, default=KEEP))
         return self._attach_questions(draft, questions)
+
+    def _ask_about_joined_sections(self, draft: Draft) -> ImportQuestion | None:
+        """Ask whether all the sections with commands run, because any of them may be a last resort."""
+        owners = {line: owner for section in self.root.walk() for line, owner in section.command_owners.items()}
+        block_lines = (part.block.first_line for step in draft.steps for part in step.blocks)
+        sections = tuple(dict.fromkeys(owners[line] for line in block_lines if line in owners))
+        lines = tuple(section.line for section in sections)
+        is_confirmed = len(lines) <= MAX_LISTED_TITLES and any(  # a longer list was not shown in full
+            (question.kind, question.lines, question.answer) == (QuestionKind.ALTERNATIVES, lines, IN_ORDER)
+            for question in self.questions.values()
+        )
+        if len(sections) < 2 or is_confirmed:
+            return None
+        titles = ", ".join(f"“{section.qualified_title}”" for section in sections)
+        text = f"Do all of these sections run, in this order: {titles}?"
+        # The ID covers every section, so an answer does not apply to another list.
+        digest = int.from_bytes(hashlib.sha256(repr(lines).encode()).digest()[:6])
+        question = self.choices.build_question(QuestionKind.JOINED_SECTIONS, lines[0], text, IN_ORDER, id_line=digest)
+        return replace(question, other_lines=lines[1:], sections=sections)
 
     def _iter_risk_questions(self, draft: Draft) -> Iterator[ImportQuestion]:
         """Yield a question for each manual step whose effect on data is unclear."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
@@ -30,6 +30,7 @@ COMMAND_NAME_WORDS = 2
 LABEL_LEVEL = 7  # below every Markdown heading
 CLOSING_ROLES = (Role.VERIFICATION, Role.CHECKLIST)
 OPTION_PREFIX_RE = re.compile(r"^[^\W\d]{1,12} ?#?(?:[0-9]{1,2}| [A-Za-z]) ?[:.–—-]\s*")
+CODE_RE = re.compile(r"```|~~~|`[a-z][^\s`]* [^`\n]+`")  # may be a command of a program that is not recognised
 NAME_SUFFIX_RE = re.compile(r"(?<=\w) ?\([^()]*\)$|(?<=\w) (?:steps|workflow)$", re.IGNORECASE)
 
 
@@ -66,6 +67,14 @@ class Section:
     def title(self) -> str:
         """The heading as plain text, without its numbering."""
         return clean_title(self.full_title)
+
+    @property
+    def qualified_title(self) -> str:
+        """The full title. A label such as “Verify:” tends to repeat, so it follows its section's title."""
+        is_label = self.heading is not None and self.heading.level >= LABEL_LEVEL
+        if is_label and self.parent and not self.parent.is_document:
+            return f"{self.parent.full_title} › {self.full_title}"
+        return self.full_title or "Untitled section"
 
     @property
     def short_title(self) -> str:
@@ -187,6 +196,22 @@ class Section:
         return bool(find_commands(self.text))
 
     @cached_property
+    def bold_parts(self) -> list[Section]:
+        """The parts of its own text that start with a bold line. They join the tree only if they are given a role."""
+        return _build_subsections(self, _find_bold_lines(self.blocks), LABEL_LEVEL)
+
+    @cached_property
+    def command_owners(self) -> dict[int, Section]:
+        """Map the line of each own block with commands to this section, or to its bold part if several have any."""
+        owners = {
+            block.first_line: part
+            for part in (self, *self.bold_parts)
+            for block in (part.heading, *part.blocks)
+            if block and (CODE_RE.search(block.text) or find_commands(block.text))
+        }
+        return owners if len(set(owners.values())) > 1 else dict.fromkeys(owners, self)
+
+    @cached_property
     def own_effects(self) -> frozenset[Effect]:
         return frozenset().union(*(find_effects(block.text) for block in self.blocks))
 
@@ -235,10 +260,11 @@ class Section:
             yield from section.walk()
 
 
-def build_section_tree(blocks: Sequence[Block], details_ends: Mapping[int, int]) -> Section:
+def build_section_tree(blocks: Sequence[Block], details_ends: Mapping[int, int], roles: Collection[int]) -> Section:
     """Nest Markdown blocks under their headings and bold labels, and return the root section.
 
-    `details_ends` maps the first line of each collapsed `<details>` section to its last line.
+    `details_ends` maps the first line of each collapsed `<details>` section to its last line. `roles` has the lines
+    that the author gave a role. A bold line among them always starts a section.
     """
     root = Section()
     current = root
@@ -254,6 +280,9 @@ def build_section_tree(blocks: Sequence[Block], details_ends: Mapping[int, int])
 
     for section in list(root.walk()):
         _split_at_labels(section, LABEL_LEVEL)
+    for section in list(root.walk()):
+        starts = [index for index in _find_bold_lines(section.blocks) if section.blocks[index].first_line in roles]
+        _split(section, starts, LABEL_LEVEL)
     return root
 
 
@@ -267,21 +296,30 @@ def _ends_before(section: Section, block: Block, details_ends: Mapping[int, int]
 
 def _split_at_labels(section: Section, level: int) -> None:
     """Turn labels such as “**Option A**” into subsections if they divide the section as headings would."""
-    if level > LABEL_LEVEL + 1:  # labels nest at most two deep
-        return
-    starts = _find_label_starts(section.blocks)
-    if not starts:
-        return
+    if level <= LABEL_LEVEL + 1:  # labels nest at most two deep
+        for subsection in _split(section, _find_label_starts(section.blocks), level):
+            _split_at_labels(subsection, level + 1)
 
+
+def _split(section: Section, starts: Sequence[int], level: int) -> list[Section]:
+    """Move the blocks from each index in `starts` into a new subsection, and return those subsections."""
+    subsections = _build_subsections(section, starts, level)
+    section.blocks = section.blocks[: min(starts, default=None)]
+    section.sections = subsections + section.sections
+    return subsections
+
+
+def _build_subsections(section: Section, starts: Sequence[int], level: int) -> list[Section]:
     subsections = []
     for start, stop in pairwise([*starts, len(section.blocks)]):
         label, *content = section.blocks[start:stop]
         heading = replace(label, kind=BlockKind.HEADING, level=level)
         subsections.append(Section(heading, parent=section, blocks=content))
-    section.blocks = section.blocks[: starts[0]]
-    section.sections = subsections + section.sections
-    for subsection in subsections:
-        _split_at_labels(subsection, level + 1)
+    return subsections
+
+
+def _find_bold_lines(blocks: Sequence[Block]) -> list[int]:
+    return [index for index, block in enumerate(blocks) if is_lead_in(block) and block.text.startswith(("**", "__"))]
 
 
 def _find_label_starts(blocks: Sequence[Block]) -> list[int]:

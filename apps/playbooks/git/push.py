@@ -296,7 +296,9 @@ def _justify_transient_warnings(comparison: Comparison, draft: Revision, reasons
     current_warnings = publication.lint_revision(draft).warnings
     by_finding = dict(reasons.by_finding)
     for warning in current_warnings:
-        if warning.key not in keys_after_push:
+        if warning.code == publication.SECTIONS_UNCONFIRMED:  # about the import, so the file's findings never have it
+            by_finding[warning.key] = reasons.get_for(warning) or "Published from Git without confirmation."
+        elif warning.key not in keys_after_push:
             by_finding[warning.key] = SAME_PUSH_REASON
     return replace(reasons, by_finding=by_finding)
 

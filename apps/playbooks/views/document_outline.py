@@ -111,7 +111,7 @@ def _should_reveal(node: OutlineNode, parent: Section, focus_line: int | None) -
 def _add_text(nodes: Sequence[OutlineNode], outline: Outline) -> None:
     """Give each node the lines up to the next heading, and mark it if an open question is about one of them."""
     lines = outline.document.lines
-    open_questions = [question for question in outline.questions if question.answer is None]
+    open_questions = [question for question in outline.questions if question.answer is None and not question.sections]
     question_ids = {line: question.id for question in open_questions for line in question.lines}
     next_section_lines = [node.section.line for node in nodes[1:]]
     next_section_lines.append(len(lines) + 1)  # the last section runs to the end of the document

@@ -149,12 +149,13 @@ def _build_questions_context(questions: Sequence[ImportQuestion], outline: Outli
             "section_line": section_lines[enclosing_section_index],
         }
         rows.append(row)
-    default_answers = [f"{question.id}={question.default}" for question in shown_questions if not question.answer]
+    # Joined sections have no safe answer, so the author must confirm each list by itself.
+    preselected = [question for question in shown_questions if not question.answer and not question.sections]
     return {
         "question_rows": rows,
         "hidden_question_count": len(questions) - len(shown_questions),
         "unanswered_count": sum(question.answer is None for question in questions),
-        "default_answers": " ".join(default_answers),  # submitted by the "Confirm these answers" button
+        "default_answers": " ".join(f"{question.id}={question.default}" for question in preselected),
     }
 
 

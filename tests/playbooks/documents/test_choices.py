@@ -61,7 +61,7 @@ def test_api_returns_questions_and_applies_answers(rae, document):
         (WORKERS_QUESTION, "background", None),
     ]
     body = post_choices(rae, document, answers={"service": "laundry", WORKERS_QUESTION: "shared"}).json()
-    assert [question["answer"] for question in body["questions"]] == ["laundry", "shared"]
+    assert [question["answer"] for question in body["questions"]] == ["laundry", None, "shared"]  # joins two sections
     assert [draft["steps"][-1]["name"] for draft in body["drafts"]] == ["Queue workers"] * 2
     assert [parse(revision.content).fits.services for revision in document.revisions.all()] == [("laundry",)] * 2
 

@@ -19,13 +19,13 @@ from tests.playbooks.support.outline import HELM, UNDO, get_question, read, step
 
 # The first line of every step of each draft, and the kinds of the questions.
 EXPECTED = {
-    "options-inside-a-step": ([[5, 15, 25], [5, 21, 25]], []),
+    "options-inside-a-step": ([[5, 15, 25], [5, 21, 25]], ["joined_sections"] * 2),
     "console-or-terminal": ([[7, 8, 9], [13, 14]], ["no_rollback"]),
     "one-section-per-platform": ([[7, 8], [12, 13], [17]], ["alternatives", *["no_rollback"] * 3]),
-    "keycap-numbers": ([[5, 9, 15, 21, 27]], []),
-    "numbered-headings-with-bullets": ([[5, 9, 16, 23, 27]], []),
+    "keycap-numbers": ([[5, 9, 15, 21, 27]], ["joined_sections"]),
+    "numbered-headings-with-bullets": ([[5, 9, 16, 23, 27]], ["joined_sections"]),
     "lists-that-are-not-steps": ([[11, 12]], ["section", "section"]),
-    "last-resort-section": ([[5, 6, 10, 11], [17, 18]], ["skipped_section"]),
+    "last-resort-section": ([[5, 6, 10, 11], [17, 18]], ["joined_sections", "skipped_section"]),
     "follow-up-in-every-procedure": ([[7], [13], [19]], ["no_rollback"]),
     "criteria-and-approval": ([[27, 28]], []),
     "values-known-only-then": ([[5, 6]], []),

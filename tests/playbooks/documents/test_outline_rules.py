@@ -202,7 +202,8 @@ def test_confirming_the_defaults_closes_every_question_and_changes_no_draft(outl
 def test_preselected_reading(name, steps, questions):
     result = read(name)
     assert step_lines(result) == steps
-    assert [question.id for question in result.outline.questions if question.kind is not QuestionKind.RISK] == questions
+    ignored_kinds = (QuestionKind.RISK, QuestionKind.JOINED_SECTIONS)
+    assert [question.id for question in result.outline.questions if question.kind not in ignored_kinds] == questions
 
 
 def test_procedure_that_is_only_a_table_has_a_step():
