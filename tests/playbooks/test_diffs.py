@@ -173,7 +173,8 @@ def test_revision_page_folds_yaml_diff_unless_it_is_all_there_is(mavericks, rae)
     assert text.index("Risk: Weaker approvals") < text.index("Client Success Lead") < text.index("Wait.")
     assert text.count("&lt;i&gt;Wait.") == 100
     assert 'id="yaml-diff" open' in comment_only
-    assert (
+    editor = client.get("/playbooks/portal-release-rollback/draft/", follow=True)
+    assert 'id="yaml-diff" open' in editor.content.decode()
         'id="yaml-diff" open' in client.get("/playbooks/portal-release-rollback/draft/", follow=True).content.decode()
     )
 
