@@ -175,8 +175,6 @@ def test_revision_page_folds_yaml_diff_unless_it_is_all_there_is(mavericks, rae)
     assert 'id="yaml-diff" open' in comment_only
     editor = client.get("/playbooks/portal-release-rollback/draft/", follow=True)
     assert 'id="yaml-diff" open' in editor.content.decode()
-        'id="yaml-diff" open' in client.get("/playbooks/portal-release-rollback/draft/", follow=True).content.decode()
-    )
 
 
 def test_first_draft_shows_its_risks(mavericks, rae):
