@@ -9,11 +9,11 @@ from rollback_portal.distribution import VERSION
 USAGE = """Rollback Portal {version}
 
 Local commands:
-  demo        Start a demo with four organisations, simulated providers and a bad release to roll back.
-  up          Start the portal. Prints a setup link on first run.
-  runner      Run allowlisted jobs for a portal on this server or in this network.
-  examples    List or print the files that the manual says to copy.
-  doctor      Run health checks. See `rollback-portal help` for all local commands.
+  demo          Start a demo with four organisations, simulated providers and a bad release to roll back.
+  up            Start the portal. Prints a setup link on first run.
+  runner        Run allowlisted jobs for a portal on this server or in this network.
+  examples      List or print the files that the manual says to copy.
+  doctor        Run health checks. See `rollback-portal help` for all local commands.
 
 Remote commands (require PORTAL_URL and PORTAL_TOKEN):
 {remote_commands}
@@ -35,7 +35,7 @@ def main() -> None:
     if subcommand in {"--help", "-h"}:
         from rollback_portal.client.command_line import COMMANDS
 
-        remote_commands = "\n".join(f"  {name:<11} {command.description}" for name, command in COMMANDS.items())
+        remote_commands = "\n".join(f"  {name:<13} {command.description}" for name, command in COMMANDS.items())
         print(USAGE.format(version=VERSION, remote_commands=remote_commands))
     elif subcommand == "runner":
         from rollback_portal.runner import command_line

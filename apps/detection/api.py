@@ -40,20 +40,21 @@ class EnvironmentSelection(rest_api.Body):
     environment: str
 
 
-class NewMonitor(EnvironmentSelection):
-    """The playbook whose triggers to watch, and the environment to watch them in."""
-
-    playbook: str = Field(description="Slug of a published playbook")
-    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)] = Field(
-        "P1", description="Severity of the incident to declare if none is open"
-    )
-
-
 class NewPreApproval(rest_api.Body):
     """How long a rollback may start automatically, and the minimum interval between starts."""
 
     days: int = 7
     every_minutes: int = 60
+
+
+class NewMonitor(EnvironmentSelection):
+    """The playbook to start automatically, and its environment."""
+
+    playbook: str = Field(watches.DEFAULT_PLAYBOOK_SLUG, description="Slug of a published playbook")
+    severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)] = Field(
+        "P1", description="Severity of the incident to declare if none is open"
+    )
+    pre_approval: NewPreApproval | None = Field(None, description="Also requests one, even if the monitor exists")
 
 
 class MonitorTriggerMode(rest_api.Body):
@@ -101,13 +102,14 @@ def list_monitors(request: Request, listing: Query[rest_api.Listing]) -> rest_ap
 @router.post("/monitors", response={201: MonitorResponse}, summary="Enable automatic rollback proposals")
 @rest_api.idempotent
 def create_monitor(request: Request, body: NewMonitor) -> Status[MonitorResponse]:
-    """When a trigger of the playbook is met, a rollback is proposed on behalf of the token's owner."""
+    """A met trigger proposes a rollback on behalf of the token's owner. A failed verification needs a pre-approval."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     playbook = rest_api.resolve_reference(
         Playbook.objects.select_related("published"), request, "playbook", slug=body.playbook
     )
-    watch = watches.start(playbook, _resolve_environment(request, body), by=person, severity=body.severity)
+    terms = pre_approvals.PreApprovalTerms(**dict(body.pre_approval)) if body.pre_approval else None
+    watch = watches.start(playbook, _resolve_environment(request, body), by=person, severity=body.severity, terms=terms)
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
 

@@ -11,6 +11,7 @@ from apps.accounts.pickers.registry import get_picker
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
+from apps.detection.pre_approvals import PreApprovalTerms
 from apps.incidents.models import Severity
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers import registry
@@ -36,18 +37,32 @@ class _EnvironmentScopedForm(forms.Form):
 
 
 class WatchForm(_EnvironmentScopedForm):
-    """The playbook whose triggers to watch, and the environment to watch them in."""
+    """The playbook to start automatically, its environment, and the terms of an optional pre-approval."""
 
-    playbook = PickerField(label="Playbook")
-    field_order = ("playbook", "environment", "severity")
+    playbook = PickerField(label="Playbook", initial=watches.DEFAULT_PLAYBOOK_SLUG)
+    days = forms.TypedChoiceField(
+        label="Pre-approval duration",
+        choices=[*DURATION_CHOICES, ("", "No pre-approval (triggers only)")],
+        coerce=int,
+        initial=7,
+        required=False,
+    )
+    every_minutes = forms.TypedChoiceField(
+        label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int, required=False, empty_value=60
+    )
+    field_order = ("environment", "playbook", "severity")
 
-    def __init__(self, data: QueryDict | None = None, *, person: Person) -> None:
-        super().__init__(data, person=person)
+    def __init__(self, data: QueryDict | None = None, *, person: Person, initial: dict[str, object]) -> None:
+        super().__init__(data, person=person, initial=initial)
         bind_pickers(self, playbook=get_picker("playbooks", person, "rollback"))
 
     def create(self, person: Person) -> Watch | None:
         """Start the watch, or add the errors to the form and return None."""
-        return call_with_form_errors(self, lambda: watches.start(by=person, **self.cleaned_data))
+        values = dict(self.cleaned_data)
+        terms = PreApprovalTerms(values.pop("days"), values.pop("every_minutes"))
+        return call_with_form_errors(
+            self, lambda: watches.start(by=person, terms=terms if terms.days else None, **values)
+        )
 
 
 class AlertRuleForm(_EnvironmentScopedForm):

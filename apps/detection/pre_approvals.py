@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import psycopg
@@ -27,6 +27,7 @@ from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.requests.pre_approvals import grant_from_pre_approval
+from apps.approvals.requests.satisfiability import get_unsatisfiable_reason
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action
 from apps.approvals.rules.matching import Situation, get_environment_scopes
 from apps.approvals.states import ApprovalState
@@ -61,12 +62,17 @@ CONFIGURATION_CHANGED_REASON = (
 )
 
 
+class PreApprovalTerms(NamedTuple):
+    days: int
+    every_minutes: int
+
+
 @transaction.atomic
 def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> PreApproval:
     """Request advance approval for the watched playbook's published revision to start automatically for `days` days.
 
     Runs start on behalf of `by`, at most once per `every_minutes`. Raises `ForbiddenError`, `InvalidInputError`, or
-    `ApplicationError` if the playbook is not eligible or a pre-approval already exists.
+    `ApplicationError` if the playbook is not eligible, a pre-approval already exists or no one could approve it.
     """
     may(by, PROPOSE, watch.environment).raise_if_denied()
     watch = (
@@ -85,7 +91,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         )
     revision = watch.playbook.published
     if watch.ended_at or watch.playbook.retired_at or revision is None:
-        raise ApplicationError("This playbook's triggers are no longer monitored. No approval was requested.")
+        raise ApplicationError("This playbook is no longer monitored. No approval was requested.")
     if reason := get_ineligible_reason(get_definition(revision)):
         raise ApplicationError(f"{reason} No approval was requested.", code="never_by_itself")
     if existing := find_current(watch):
@@ -116,6 +122,8 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         causes=conflict_of_interest.find_watch_authors(watch),  # these people do not count as the second approver
         **build_request_options(evaluate_policy(watch)),
     )
+    if reason := get_unsatisfiable_reason(approval_request, [slot.roles for slot in approval_request.slots.all()]):
+        raise ApplicationError(f"{reason} No approval was requested.", code="nobody_else")
     return PreApproval.objects.create(
         organisation_id=watch.organisation_id,
         watch=watch,

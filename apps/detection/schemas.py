@@ -13,6 +13,7 @@ from pydantic import Field
 from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.detection.alert_rules import describe_rule
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, IncidentDetection, UserReport
+from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.received_alerts import AlertSummary, RuleResult, RuleTest
 from apps.detection.signals_page import TriggerSummary, WatchSummary
 
@@ -67,12 +68,12 @@ class MonitorPreApproval(ResponseSchema):
             approved_by=summary.approver_names,
             every_minutes=pre_approval.every_minutes,
             until=pre_approval.until,
-            covers_verification=not summary.uncovered_verification_reason,
+            covers_verification=not explain_uncovered_verification(summary.watch, pre_approval),
         )
 
 
 class MonitorResponse(ResponseSchema):
-    """Evaluates a playbook's triggers in an environment, and proposes its rollback when one is met."""
+    """Proposes a playbook's rollback when a trigger is met or, if pre-approved, a release fails verification."""
 
     id: UUID
     playbook: str = Field(description="Playbook slug")
@@ -85,6 +86,8 @@ class MonitorResponse(ResponseSchema):
     )
     problem: str = Field(description="Why the last proposal failed")
     warning: str = Field(description="Set if its playbook is retired or deleted, or a user it needs has lost access")
+    is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
+    verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")
     triggers: list[MonitorTrigger]
     pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
 
@@ -101,6 +104,8 @@ class MonitorResponse(ResponseSchema):
             checked_at=watch.checked_at,
             problem=watch.problem,
             warning=summary.warning,
+            is_monitoring=summary.is_monitoring,
+            verification_blocker=summary.verification_blocker,
             triggers=[MonitorTrigger.from_summary(trigger) for trigger in summary.triggers],
             pre_approval=MonitorPreApproval.from_summary(summary),
         )

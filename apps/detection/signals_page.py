@@ -20,8 +20,8 @@ from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
-from apps.detection.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
-from apps.detection.watches import list_triggers
+from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
+from apps.detection.watches import get_verification_blocker, list_triggers
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.library import get_definition
 from apps.playbooks.views.presenters import describe_trigger
@@ -73,6 +73,7 @@ class WatchSummary:
     permission: PermissionResult
     warning: str
     is_suspended: bool  # armed, but unable to start a rollback
+    verification_blocker: str  # why a failed verification starts no rollback, or ""
 
     @property
     def pk(self) -> UUID:
@@ -85,9 +86,9 @@ class WatchSummary:
         return self.pre_approval.until if self.pre_approval else None
 
     @property
-    def uncovered_verification_reason(self) -> str:
-        """Why the pre-approval does not apply to a failed verification, or ""."""
-        return pre_approvals.explain_uncovered_verification(self.watch, self.pre_approval) if self.pre_approval else ""
+    def is_monitoring(self) -> bool:
+        """Whether a trigger or a failed verification could propose a rollback now."""
+        return not self.verification_blocker or any(trigger.mode != OFF for trigger in self.triggers)
 
 
 def get_visible_watches(person: Principal) -> QuerySet[Watch]:
@@ -101,7 +102,7 @@ def get_visible_watches(person: Principal) -> QuerySet[Watch]:
 
 
 def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[WatchSummary]:
-    """Build the summaries of watches for `person`. Queries grow only with the number of distinct users."""
+    """Summarise watches for `person`. Each distinct user, and each watch without a public URL, adds queries."""
     watch_list = list(watches)
     pre_approval_by_watch = pre_approvals.find_current_by_watch(watch_list)
     now = database_now()
@@ -156,6 +157,11 @@ def _build_summary(
     if pre_approval and is_pre_approved and not start_blocker:
         # The playbook is usable, but the monitoring settings or a participant's permissions may have changed.
         start_blocker = _get_pre_approval_warning(watch, pre_approval, ineligible_approvers)
+    verification_blocker = get_verification_blocker(get_definition(published), watch.environment) if published else ""
+    if pre_approval and is_pre_approved and may(pre_approval.approval_request.requester, PROPOSE, watch.environment):
+        verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
+    else:
+        verification_blocker = verification_blocker or "That requires an active pre-approval."
     warnings = (start_blocker, _get_owner_warning(watch))
     return WatchSummary(
         watch=watch,
@@ -163,6 +169,7 @@ def _build_summary(
         pre_approval=pre_approval,
         state=state,
         is_suspended=is_pre_approved and bool(start_blocker),
+        verification_blocker=verification_blocker,
         warning=" ".join(warning for warning in warnings if warning),
         approver_names=format_approver_names(pre_approval.approval_request) if pre_approval else "",
         ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",
@@ -172,7 +179,7 @@ def _build_summary(
 
 def _get_playbook_warning(watch: Watch) -> str:
     if watch.playbook.retired_at:
-        return "The playbook is retired, so its triggers are not monitored."
+        return "The playbook is retired, so it is not monitored."
     if watch.playbook.file_deleted_at:
         return "The playbook was deleted in Git, so each rollback requires approval."
     return ""

@@ -13,6 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.pickers.registry import get_picker
 from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import get_or_404
@@ -61,11 +62,17 @@ def signal_list(request: Request) -> HttpResponse:
 
 @require_http_methods(["GET", "POST"])
 def create_watch(request: Request) -> HttpResponse:
-    """Start watching a playbook's triggers in an environment."""
+    """Set up an automatic rollback. A link for an environment that already has one leads to its watch instead."""
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
-    form = WatchForm(request.POST if request.method == "POST" else None, person=request.person)
+    choice = get_picker("environments", request.person).get_by_value(request.GET.get("environment", ""))
+    if choice and (watch := signals_page.get_visible_watches(request.person).filter(environment=choice.value).first()):
+        return redirect(f"{reverse('detection:automatic_rollbacks')}#watch-{watch.pk}")
+    initial: dict[str, object] = {"environment": choice.value if choice else None}
+    form = WatchForm(request.POST if request.method == "POST" else None, person=request.person, initial=initial)
+    if form.is_valid() and form.cleaned_data["days"]:
+        require_recent_sign_in(request)
     if form.is_valid() and form.create(request.person):
-        messages.success(request, "Monitoring enabled.")
+        messages.success(request, "Pre-approval requested." if form.cleaned_data["days"] else "Monitor added.")
         return redirect("detection:automatic_rollbacks")
     return _render_form(request, "detection/new_watch.html", form)
 

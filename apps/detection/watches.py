@@ -1,8 +1,8 @@
-"""Starts, ends and configures watches, which propose a playbook's rollback when a trigger is met."""
+"""Starts, ends and configures watches, which respond to a playbook's triggers and to failed verifications."""
 
 from __future__ import annotations
 
-from django.db import IntegrityError, transaction
+from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -15,42 +15,50 @@ from apps.deployments.models import Environment
 from apps.detection import events, pre_approvals
 from apps.detection.measurement import is_readable
 from apps.detection.models import Watch
+from apps.detection.pre_approvals import PreApprovalTerms
 from apps.detection.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
 from apps.incidents.terms import parse_severity
 from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import PlaybookKind
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.presenters import describe_trigger
+from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify
 from apps.timeline.audit_log import record_event
+
+DEFAULT_PLAYBOOK_SLUG = "instant-rollback"  # built in, and needs only a hosting connection
 
 
 @transaction.atomic
-def start(playbook: Playbook, environment: Environment, *, by: Person, severity: str) -> Watch:
+def start(
+    playbook: Playbook, environment: Environment, *, by: Person, severity: str, terms: PreApprovalTerms | None = None
+) -> Watch:
     """Start evaluating the playbook's triggers in an environment. A met trigger proposes its rollback.
 
     Proposals are made on behalf of `by`, who therefore cannot approve them. `severity` applies to the incident that is
-    declared if none is open. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` if the watch already
-    exists.
+    declared if none is open. `terms` also requests a pre-approval, for the same watch if it already exists. Raises
+    `ForbiddenError`, `InvalidInputError`, or `ApplicationError` for a duplicate watch or a refused request.
     """
     may(by, PROPOSE, environment).raise_if_denied()
     require_active(environment)
     severity = parse_severity(by.organisation_id, severity)
-    if reason := get_unwatchable_reason(playbook, environment):
+    if reason := get_unwatchable_reason(playbook, environment, requests_pre_approval=terms is not None):
         raise InvalidInputError(f"{reason} Nothing was changed.", field="playbook")
-    try:
-        with transaction.atomic():
-            watch = Watch.objects.create(
-                organisation_id=by.organisation_id,
-                playbook=playbook,
-                environment=environment,
-                severity=severity,
-                person=by,
-                next_check_at=database_now(),
-            )
-    except IntegrityError:
-        raise ApplicationError(f"{playbook.name} is already monitored in {environment}. Nothing was changed.") from None
-    record_event(events.WATCH_STARTED, watch, by=by, playbook=playbook.name, environment=str(environment))
+    watch, is_new = Watch.objects.filter(ended_at=None).get_or_create(
+        organisation_id=by.organisation_id,
+        playbook=playbook,
+        environment=environment,
+        defaults={"severity": severity, "person": by, "next_check_at": database_now()},
+    )
+    if is_new:
+        record_event(events.WATCH_STARTED, watch, by=by, playbook=playbook.name, environment=str(environment))
+    elif terms is None or watch.severity != severity:
+        raise ApplicationError(
+            f"{playbook.name} is already monitored in {environment} at {watch.severity}. Nothing was changed."
+        )
+    if terms:
+        pre_approvals.request_approval(watch, by=by, days=terms.days, every_minutes=terms.every_minutes)
     return watch
 
 
@@ -105,7 +113,7 @@ def lock(watch: Watch) -> Watch:
     return watches.select_for_update(of=("self",)).get(pk=watch.pk, organisation_id=watch.organisation_id)
 
 
-def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:
+def get_unwatchable_reason(playbook: Playbook, environment: Environment, *, requests_pre_approval: bool) -> str:
     """Return why a playbook cannot be proposed automatically in an environment, or "" if it can."""
     if playbook.published is None or playbook.retired_at or playbook.kind != PlaybookKind.ROLLBACK:
         return f"{playbook.name} is not a published rollback playbook."
@@ -121,8 +129,17 @@ def get_unwatchable_reason(playbook: Playbook, environment: Environment) -> str:
     if required_inputs:
         return f"{playbook.name} has required inputs with no default value: {', '.join(required_inputs)}."
     triggers = [trigger for trigger in definition.triggers if is_measurable(trigger)]
-    if triggers and not any(is_readable(environment, trigger) for trigger in triggers):
-        return f"{playbook.name} has no triggers that can be measured in {environment}."
-    if not triggers and pre_approvals.get_ineligible_reason(definition):  # a failed verification needs a pre-approval
-        return f"{playbook.name} has no measurable triggers and cannot be pre-approved, so nothing would start it."
-    return ""
+    if any(is_readable(environment, trigger) for trigger in triggers):
+        return ""
+    problem = f"{playbook.name} has no triggers that can be measured in {environment}."
+    if triggers and not requests_pre_approval:
+        return problem
+    blocker = get_verification_blocker(definition, environment)
+    return f"{problem} {blocker}" if blocker else ""
+
+
+def get_verification_blocker(definition: Definition, environment: Environment) -> str:
+    """Return why no pre-approval would let a failed verification start the playbook, or ""."""
+    if not can_verify(environment):
+        return f"Releases are not verified. {NO_SOURCE_ADVICE}"
+    return pre_approvals.get_ineligible_reason(definition)

@@ -10,10 +10,11 @@ from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library, upkeep
+from apps.playbooks.linter.approvals import STAFFING_CODES
 from apps.playbooks.linter.findings import WARNING, Finding
 from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
-from apps.timeline.audit_log import System
+from apps.timeline.audit_log import SYSTEM, System
 
 MAX_REASON_LENGTH = 2000
 SECTIONS_UNCONFIRMED = "sections_unconfirmed"
@@ -72,9 +73,17 @@ def _check_sections_confirmed(revision: Revision) -> Iterator[Finding]:
 
 
 def get_previous_justifications(playbook: Playbook) -> dict[str, StoredJustification]:
-    """Return the playbook's earlier justifications by finding key. The latest one wins."""
+    """Return the playbook's earlier justifications by finding key. The latest one wins.
+
+    A staffing warning that the published revision also has counts as justified, because no draft introduced it.
+    """
+    inherited = {
+        warning.key: _build_justification(warning, "The published revision has the same warning.", SYSTEM)
+        for warning in (lint_revision(playbook.published).warnings if playbook.published else ())
+        if warning.code in STAFFING_CODES
+    }
     reason_lists = playbook.revisions.exclude(reasons=[]).order_by("number").values_list("reasons", flat=True)
-    return {justification["key"]: justification for reasons in reason_lists for justification in reasons}
+    return inherited | {justification["key"]: justification for reasons in reason_lists for justification in reasons}
 
 
 def collect_justifications(

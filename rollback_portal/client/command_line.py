@@ -12,6 +12,7 @@ from typing import Any, Generic, TypeVar
 from rollback_portal.client import (
     incidents,
     migration_options,
+    monitors,
     outage_policy,
     readiness,
     releases,
@@ -99,6 +100,7 @@ COMMANDS: dict[str, Command[Any]] = {
         readiness.format_result,
         readiness.get_exit_code,
     ),
+    "auto-rollback": Command("Request a pre-approved automatic rollback.", monitors.create, monitors.format_request),
     "playbook": Command("Pull, check, diff or push playbook files.", playbook_command.run, get_exit_code=int),
 }
 
@@ -151,7 +153,7 @@ def _build_parser() -> ArgumentParser:
             formatter_class=RawDescriptionHelpFormatter,
         )
         parsers[name].add_argument("--json", action="store_true", help="print the API response as JSON")
-    for name in ("declare", "gate", "register", "verify", "readiness"):
+    for name in ("declare", "gate", "register", "verify", "readiness", "auto-rollback"):
         parsers[name].add_argument(
             "--service", metavar="SLUG", help="service slug (required if there are several services)"
         )
@@ -171,6 +173,7 @@ def _build_parser() -> ArgumentParser:
     )
     _add_release_arguments(parsers["gate"], parsers["register"], parsers["verify"])
     readiness.add_arguments(parsers["readiness"])
+    monitors.add_arguments(parsers["auto-rollback"])
     playbook_command.add_arguments(parsers["playbook"])
     return parser
 

@@ -193,7 +193,7 @@ def test_default_playbook_responds_to_a_failed_verification_without_triggers(cal
     playbook = calm_scenario.publish(built_in.text).playbook
     watch = watches.start(playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1")
     page = sign_in(calm_scenario.rae).get(reverse("detection:automatic_rollbacks"))
-    assert "only with a pre-approval" in page.content.decode()
+    assert 'data-monitoring="no"' in page.content.decode()
     approver = PersonFactory(organisation=calm_scenario.organisation, roles=["technical-lead"])
     pre_approval = pre_approve(calm_scenario, watch, approvers=[approver])
     assert pre_approvals.list_facts(pre_approval.approval_request)[0].text == "a release fails verification"

@@ -44,7 +44,7 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
     # Revoke it, then disable monitoring.
     assert browser.post(f"/automatic-rollbacks/monitors/{watch.pk}/revocation/").status_code == 302
     assert browser.post(f"/automatic-rollbacks/monitors/{watch.pk}/removal/").status_code == 302
-    assert "No monitored playbooks" in browser.get("/automatic-rollbacks/").content.decode()
+    assert "No automatic rollbacks" in browser.get("/automatic-rollbacks/").content.decode()
 
 
 def test_alert_rules_are_managed_on_their_own_page(calm_scenario: Any) -> None:

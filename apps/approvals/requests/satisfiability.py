@@ -139,6 +139,8 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             f"{role_label} must approve this request. You are the only user with that role, and you cannot "
             "approve your own request."
         )
+    if other_holder_ids.issubset(approval_request.involved):
+        return f"{role_label} must approve this request, but every other user with that role is involved in it."
     duplicate_ids = _get_duplicate_ids(approval_request, approval_request.requester_id)
     if other_holder_ids.issubset(duplicate_ids):
         duplicates = Person.objects.filter(pk__in=other_holder_ids)

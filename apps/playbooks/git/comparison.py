@@ -22,6 +22,7 @@ from apps.playbooks.git.files import Checkout, PlaybookFile
 from apps.playbooks.linter.findings import ERROR, Finding
 from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import GitSource, Playbook, Revision
+from apps.playbooks.publication import get_previous_justifications
 from apps.playbooks.states import RevisionState
 
 
@@ -203,13 +204,8 @@ def _lint_together(organisation_id: UUID, comparisons: Sequence[Comparison]) -> 
             definitions_by_slug[comparison.definition.slug] = comparison.definition
     catalogue = replace(catalogue, context=replace(catalogue.context, playbooks=definitions_by_slug))
 
-    # An author can accept a linter warning by giving a reason. Find the warnings accepted in earlier revisions.
-    justified_keys_by_slug: defaultdict[str | None, set[str]] = defaultdict(set)
-    revisions = Revision.objects.filter(organisation_id=organisation_id, playbook__slug__in=definitions_by_slug)
-    for slug, justifications in revisions.exclude(reasons=[]).values_list("playbook__slug", "reasons"):
-        justified_keys_by_slug[slug].update(justification["key"] for justification in justifications)
-
     for comparison in comparisons:
         if comparison.definition:
             comparison.findings = lint(comparison.definition, catalogue)
-            comparison.justified_keys = justified_keys_by_slug[comparison.slug]
+        if comparison.playbook and comparison.findings:
+            comparison.justified_keys = set(get_previous_justifications(comparison.playbook))

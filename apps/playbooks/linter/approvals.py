@@ -16,6 +16,8 @@ from apps.playbooks.linter.findings import STEP_PATH_RE, Finding, warning
 
 ANY_PRODUCTION_SCOPE = EnvironmentScope("", "", PRODUCTION)
 PROPOSER_ROLE = "incident-commander"  # usually the requester, who cannot approve their own request
+# These warnings depend on the organisation's users and roles, so they can appear without any edit to the playbook.
+STAFFING_CODES = frozenset({"unknown_role", "nobody_holds", "only_the_requester", "may_not_approve", "same_reviewer"})
 RoleHolders = Mapping[str, frozenset[str]]
 
 

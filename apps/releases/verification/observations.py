@@ -230,7 +230,7 @@ def _evaluate_live(observation: ReleaseObservation, environment: Environment, no
 
     if window is None or _must_restart(observation, window, now):
         _discard_window(observation)
-        if not _measures_requests(environment) and not sampling.reports_processes(environment):
+        if not can_verify(environment):
             return _build_inconclusive(NO_SOURCE_REASON)
         window = _start_window(observation, now)
     return decision.decide(_load_evidence(observation, window), now)
@@ -263,6 +263,11 @@ def _evaluate_complete(observation: ReleaseObservation, window: Window, now: dat
     if verdict.state == VerificationState.INCONCLUSIVE and not _measures_requests(environment):
         return replace(verdict, reason=f"{verdict.reason} {NO_SOURCE_ADVICE}")
     return verdict
+
+
+def can_verify(environment: Environment) -> bool:
+    """Return True if the environment has a source by which a release can fail verification."""
+    return _measures_requests(environment) or sampling.reports_processes(environment)
 
 
 def _measures_requests(environment: Environment) -> bool:

@@ -48,6 +48,7 @@ class FakeVercel(FakeProvider):
         self.variant, self.delay, self.project = variant, delay, "prj_foreign"
         self.job: AliasJob | None = None
         self.next_job_fails = False
+        self.created_ms: dict[str, int] = {}  # by deployment; the default is long ago
         super().__init__(bound_socket, prefix)
 
     @property
@@ -142,7 +143,8 @@ class FakeVercel(FakeProvider):
 
     def _serialize_deployment(self, deployment_id: str, id_field: str) -> dict[str, Any]:
         """Return a deployment; `id_field` names its ID key, which is "uid" in lists and "id" elsewhere."""
-        created_ms = 1_780_000_000_000 + 60_000 * list(self.deployments).index(deployment_id)
+        default_ms = 1_780_000_000_000 + 60_000 * list(self.deployments).index(deployment_id)
+        created_ms = self.created_ms.get(deployment_id, default_ms)
         return {
             id_field: deployment_id,
             "name": "portal",

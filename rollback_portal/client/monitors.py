@@ -1,0 +1,31 @@
+"""The `auto-rollback` subcommand: monitors a playbook in an environment and requests its pre-approval."""
+
+from argparse import ArgumentParser, Namespace
+from typing import Any
+
+from rollback_portal.client.api_client import PortalClient
+from rollback_portal.client.lookup import resolve_environment
+from rollback_portal.client.terminal import sanitise
+from rollback_portal.distribution import format_command
+
+
+def add_arguments(parser: ArgumentParser) -> None:
+    parser.add_argument("--playbook", metavar="SLUG", default="instant-rollback", help="default: %(default)s")
+    parser.add_argument("--severity", metavar="P1", default="P1", help="incident severity (default: %(default)s)")
+    parser.add_argument("--days", type=int, default=7, help="duration of the pre-approval (default: %(default)s)")
+    parser.add_argument("--every-minutes", type=int, default=60, help="minimum interval (default: %(default)s)")
+
+
+def create(portal: PortalClient, args: Namespace) -> Any:
+    location = resolve_environment(portal, args.service, args.environment)._asdict()
+    terms = {"days": args.days, "every_minutes": args.every_minutes}
+    body = {**location, "playbook": args.playbook, "severity": args.severity, "pre_approval": terms}
+    return portal.post("/monitors", body)
+
+
+def format_request(monitor: dict[str, Any]) -> str:
+    causes = "; ".join(["a release fails verification", *(trigger["text"] for trigger in monitor["triggers"])])
+    return sanitise(
+        f"Pre-approval requested for {monitor['playbook']} in {monitor['service']} {monitor['environment']}. "
+        f"Triggers: {causes}. Approvers: {format_command('portal approve')}."
+    )
