@@ -85,10 +85,8 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
     if not 1 <= days <= MAX_DAYS:
         raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
     if not MIN_INTERVAL_MINUTES <= every_minutes <= MAX_INTERVAL_MINUTES:
-        raise InvalidInputError(
-            f"Interval must be between {MIN_INTERVAL_MINUTES} and {MAX_INTERVAL_MINUTES} minutes.",
-            field="every_minutes",
-        )
+        message = f"Interval must be between {MIN_INTERVAL_MINUTES} and {MAX_INTERVAL_MINUTES} minutes."
+        raise InvalidInputError(message, field="every_minutes")
     revision = watch.playbook.published
     if watch.ended_at or watch.playbook.retired_at or revision is None:
         raise ApplicationError("This playbook is no longer monitored. No approval was requested.")

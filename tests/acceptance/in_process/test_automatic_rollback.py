@@ -5,10 +5,11 @@ from datetime import timedelta
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.events import AUTO_START_DENIED
 from apps.detection.models import Watch
 from apps.playbooks.models import Revision
+from apps.releases.tracking import host_polling
 from apps.releases.verification import polling
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -18,8 +19,10 @@ from tests.detection.support.automatic_rollback import poll_watch_now
 
 def test_built_in_playbook_rolls_back_a_failed_release_after_one_request_and_one_approval(people, make_world):
     world = make_world(WorldOptions(with_site=True, version_source="header", delay=0))
+    world.vercel.live = GOOD_RELEASE
     world.connect("hosting")
     world.register(GOOD_RELEASE, 120, good=True)
+    host_polling.poll_now(Environment.objects.get())
     body = {"service": world.slug, "environment": "production", "pre_approval": {}}
     monitor = people.commander.post("/monitors", body).expect_status(201)
     assert (monitor["triggers"], monitor["is_monitoring"]) == ([], False)
@@ -32,7 +35,9 @@ def test_built_in_playbook_rolls_back_a_failed_release_after_one_request_and_one
 
     start = timezone.now()
     world.vercel.created_ms[BAD_RELEASE] = int(start.timestamp() * 1000)
-    world.register(BAD_RELEASE, 0, deployed_at=start.isoformat())
+    world.vercel.live = BAD_RELEASE
+    world.register(BAD_RELEASE, 0)
+    host_polling.poll_now(Environment.objects.get())
     for seconds in range(0, 180, 15):
         with frozen_at(start + timedelta(seconds=seconds)):
             polling.check_due_releases()
