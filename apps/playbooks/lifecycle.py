@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import nullcontext
 from datetime import timedelta
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from django.db import IntegrityError, transaction
@@ -182,6 +183,7 @@ class ParsedContent(NamedTuple):
     definition: Definition
 
 
+@lru_cache(maxsize=8)  # a save parses its base and its result in several places
 def parse_content(content: str) -> ParsedContent:
     """Return the normalised content and its definition. Raises `InvalidInputError` listing every problem."""
     content = content.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")

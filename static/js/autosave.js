@@ -59,7 +59,7 @@
       for (const error of form.querySelectorAll(".field-error")) error.remove();
       for (const link of problems.querySelectorAll("a[href^='#']")) document.getElementById(link.hash.slice(1))?.setAttribute("aria-invalid", "true");
       if (isRefused) showState(create("a", { className: "text-danger", href: "#save-problems", textContent: "Not saved" }));
-      else showState("Saved");
+      else showState(isDirty ? "Saving…" : "Saved");
       form.dispatchEvent(new Event(isRefused ? "autosave:refused" : "autosave:saved", { bubbles: true }));
     }
   }
@@ -119,11 +119,13 @@
 
   if (form) {
     document.querySelector("[data-save]").hidden = true;
+    form.querySelector("input[autofocus]")?.select(); // a default name, ready to be typed over
     for (const key of withStorage((storage) => Object.keys(storage)) ?? []) {
       if (key.startsWith(storagePrefix)) offerRestore(key, JSON.parse(localStorage.getItem(key)));
     }
     isRefused = Boolean(document.querySelector("#save-problems [role=alert]"));
     store();
+    if (!isRefused) showState("Saves as you type");
 
     form.addEventListener("input", ({ target }) => {
       if (target.type === "search") return;

@@ -18,7 +18,7 @@ from tests.stories.cast import (
 )
 from tests.stories.demo import Demo
 
-# Filters show the same page with fewer rows; drafts are covered by playbooks/test_editor_in_browser.
+# Filters show the same page with fewer rows; drafts are covered by playbooks/editor/test_in_browser.
 # Feeds and downloads have a file extension.
 EXCLUDED_PATHS_RE = re.compile(r"/(static|api|hooks|schema|accounts/logout|gallery|draft)/|/plan/$|\?|\.[a-z]+$")
 MAX_PAGE_TYPES = 70

@@ -62,6 +62,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "recover_minutes": ("Rollback duration (minutes)", ""),
     "close_minutes": ("Time to close (minutes)", ""),
     "only_if": ("Conditions", ""),
+    "steps.name": ("Step name", ""),
     "human": ("Instructions", "What to do and what to expect. Defaults to the step's name."),
     "on_failure": ("On failure", ""),
     "turns_on": ("Enables", "Slug of a temporary state that a later step disables, such as maintenance."),

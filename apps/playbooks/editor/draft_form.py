@@ -11,12 +11,11 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
-from apps.core.exceptions import ApplicationError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.edit_text import read_document
 from apps.playbooks.file_format.field_names import to_stored_path
-from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
@@ -55,6 +54,7 @@ class DraftForm(MergingForm):
     def __init__(self, playbook: Playbook, data: QueryDict | None) -> None:
         self.playbook = playbook
         self.base_content = self.own_content = self.saved_content = read_base(playbook, data)
+        self.definition = lifecycle.parse_content(self.base_content).definition
         super().__init__(data, initial={"base": self.base_content})
         if data is not None:
             self.set_base(self.base_content)
@@ -93,7 +93,7 @@ class DraftForm(MergingForm):
         return self.http_status == 200
 
     def has_valid_input(self) -> bool:
-        with suppress(InvalidPlaybookError):
+        with suppress(InvalidPlaybookError, InvalidInputError):
             return self.is_valid() and bool(self._apply_if_changed())
         return False
 
@@ -116,7 +116,7 @@ class DraftForm(MergingForm):
     def _apply_if_changed(self) -> str:
         """Ignore a mere change of notation, which would otherwise start a draft or withdraw its review."""
         content = self.apply()
-        is_same = content == self.base_content or parse(content) == parse(self.base_content)
+        is_same = lifecycle.parse_content(content).definition == self.definition
         return self.base_content if is_same else content
 
 

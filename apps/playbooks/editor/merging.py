@@ -7,18 +7,23 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from apps.accounts.models import Person
+from apps.approvals.permissions import get_role_names
 from apps.core.editing.authors import Authors, Item
 from apps.core.editing.forms import ConflictRow
 from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError
-from apps.playbooks.definition.labels import get_label
+from apps.playbooks.definition.conditions import Condition, parse_condition
+from apps.playbooks.definition.labels import get_choice_label, get_label
 from apps.playbooks.editor.edit_text import read_document, set_fields
+from apps.playbooks.editor.field_specs import ROLE_LIST_FIELDS
 from apps.playbooks.editor.step_order import set_steps
+from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 
 # Two removed approvers could add up to no approval, and two added conditions to a step that never runs.
 ATOMIC_FIELDS = frozenset({"all_of", "any_of", "reviewers", "only_if", "services", "organisations"})
+UNLABELLED_FIELDS = frozenset({"with", "check", "items"})  # the editor shows only their parts
 COMMENT_RE = re.compile(r"(?<!\S)# .*")
 
 
@@ -64,12 +69,13 @@ def describe_conflicts(conflicts: Sequence[Conflict], viewer: Person) -> list[Co
     author_ids = [conflict.author_id for conflict in conflicts if conflict.author_id]
     people = Person.objects.filter(organisation_id=viewer.organisation_id, pk__in=author_ids)
     names = {str(person.pk): person.name for person in people}
+    role_names = get_role_names(viewer.organisation_id)
     return [
         ConflictRow(
             key=conflict.key,
             label=_describe_path(conflict),
-            ours=_format_value(conflict.ours),
-            theirs=_format_value(conflict.theirs),
+            ours=_format_value(conflict.ours, str(conflict.path[-1]), role_names),
+            theirs=_format_value(conflict.theirs, str(conflict.path[-1]), role_names),
             author=names.get(conflict.author_id, ""),
             is_own=conflict.author_id == str(viewer.pk),
         )
@@ -85,16 +91,25 @@ def _describe_path(conflict: Conflict) -> str:
             parts.append(f"“{part.name[:60]}”" if part.name else "Entry")
         else:
             field_path += f".{part}"
-            if part not in ("with", "items"):
+            if part not in UNLABELLED_FIELDS:
                 parts.append(get_label(field_path).title)
     return " › ".join([*parts, "Order"] if conflict.is_order else parts)
 
 
-def _format_value(value: object) -> str:
+def _format_value(value: object, field: str, role_names: Mapping[str, str]) -> str:
+    """Put a value of the YAML into words. `field` is the name of the field that holds it."""
     if isinstance(value, dict):
-        return "\n".join(f"{get_label(name).title}: {_format_value(child)}" for name, child in value.items())
+        texts = {name: _format_value(child, name, role_names) for name, child in value.items() if name != "id"}
+        return "\n".join(
+            text if name in UNLABELLED_FIELDS else f"{get_label(name).title}: {text}" for name, text in texts.items()
+        )
     if isinstance(value, list):
-        return "\n".join(map(_format_value, value)) or "None"
+        return "\n".join(_format_value(child, field, role_names) for child in value) or "None"
     if isinstance(value, bool):
         return "Yes" if value else "No"
-    return "" if value is None else str(value)
+    text = "" if value is None else str(value)
+    if field == "only_if" and isinstance(condition := parse_condition(text, INPUT_NAME_RE.findall(text)), Condition):
+        return condition.describe()
+    if field == "role" or field in ROLE_LIST_FIELDS:
+        return role_names.get(text, text)
+    return get_choice_label(text) if text and field in ("on_failure", "audience", "when", "risk") else text

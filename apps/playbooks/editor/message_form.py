@@ -13,7 +13,6 @@ from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
-from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 
 AUDIENCE_LABELS = {Audience.INTERNAL: "Internal", Audience.STAKEHOLDER: "Stakeholders", Audience.PUBLIC: "Public"}
@@ -36,7 +35,6 @@ class MessageForm(DraftForm):
     def __init__(self, playbook: Playbook, data: QueryDict | None, name: str | None = None) -> None:
         """Load the submitted template, or else the one called `name`, or else the first. If there is none, add one."""
         super().__init__(playbook, data)
-        self.definition = parse(self.base_content)
         templates = self.definition.messages
         posted_index = self.data.get("index")
         matches = (

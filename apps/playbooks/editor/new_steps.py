@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
 from typing import NamedTuple
@@ -82,17 +81,7 @@ class StepChoice(NamedTuple):
     is_connected: bool = True
 
 
-@dataclass(frozen=True)
-class StepChoices:
-    """The picker's entries. Iteration yields the `(heading, options)` group of a plain select."""
-
-    entries: list[StepChoice]
-
-    def __iter__(self) -> Iterator[tuple[str, list[tuple[str, str]]]]:
-        yield "Steps", [(entry.step_type, entry.title) for entry in self.entries if entry.is_connected]
-
-
-def list_step_choices(organisation_id: UUID) -> StepChoices:
+def list_step_choices(organisation_id: UUID) -> list[StepChoice]:
     """Return every step type by purpose, first those that the organisation can run and then the others."""
     choices = [
         StepChoice(step_type, title, Purpose.VERIFY if "check" in fields else Purpose.MANUAL)
@@ -101,7 +90,7 @@ def list_step_choices(organisation_id: UUID) -> StepChoices:
     choices += _iter_provider_choices(list_connections(organisation_id))
     choices.sort(key=lambda choice: choice.step_type.removeprefix("use:") not in COMMON_USES)
     choices.sort(key=lambda choice: (not choice.is_connected, list(Purpose).index(choice.purpose)))
-    return StepChoices(choices)
+    return choices
 
 
 def build_new_step(step_type: str) -> dict[str, object]:

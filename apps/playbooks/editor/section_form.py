@@ -22,7 +22,6 @@ from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import build_field, with_current_values
 from apps.playbooks.editor.sections import EditorSection
-from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path, join_path
 
@@ -97,7 +96,6 @@ class DynamicForm(DraftForm):
         self.remove_row = self.data.get("remove_row", "")
         self.moved_row = self.data.get("move_up") or self.data.get("move_down", "")
         self.is_row_change = bool(self.add_row or self.remove_row or self.moved_row)
-        self.definition = parse(self.base_content)
         self.available = sections.get_available_choices(playbook, self.definition)
         self.rule_prefixes: list[str] = []  # prefixes of the approval rules
 

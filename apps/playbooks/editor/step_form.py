@@ -57,6 +57,7 @@ class StepForm(DynamicForm):
             advanced_names.append("replaces")
 
         main_layout = self._add_step_fields(*main_names)
+        self.fields["on_failure"].required = True
         self.advanced_layout = self._add_step_fields(*advanced_names)
         self.layout = [*self.step_layout, *self.parameter_layout, *self.check_layout, *main_layout]
         self.step_layout += main_layout + self.advanced_layout

@@ -26,6 +26,7 @@ REMOVED_STEP_KEY = "removed_step"  # in the session, so that the next page can o
 @require_http_methods(["GET", "POST"])
 def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
     form = StepForm(get_editable_playbook(request, slug), position, request.POST or None)
+    form.fields["name"].widget.attrs["autofocus"] = "added" in request.GET
     return handle_form(request, form, lambda: _render_step(request, form))
 
 
@@ -37,7 +38,7 @@ def add_step(request: Request, slug: str) -> HttpResponse:
     form = _get_open_step(request, playbook)
     if form and not form.save(by=request.person):
         return _render_step(request, form, f"{request.path}?step_type={step_type}")
-    return _change_draft(request, playbook, lambda content: step_actions.add(content, step_type))
+    return _change_draft(request, playbook, lambda content: step_actions.add(content, step_type), "?added=1")
 
 
 @require_POST

@@ -19,7 +19,7 @@ from tests.playbooks.support.connections import connect
 @pytest.fixture
 def choices(mavericks: Any) -> list[StepChoice]:
     connect(EnvironmentFactory(service__organisation=mavericks), hosting="vercel", media="http")
-    return new_steps.list_step_choices(mavericks.pk).entries
+    return new_steps.list_step_choices(mavericks.pk)
 
 
 def test_connected_steps_come_first_and_the_others_stay_listed(choices: list[StepChoice]) -> None:
@@ -29,7 +29,7 @@ def test_connected_steps_come_first_and_the_others_stay_listed(choices: list[Ste
     assert is_connected["use:media.request"]
     assert not is_connected["use:hosting.restart"]
     assert "use:payments.request" not in is_connected
-    context = {"playbook": {"slug": "shop"}, "step_choices": new_steps.StepChoices(choices)}
+    context = {"playbook": {"slug": "shop"}, "step_choices": choices}
     connected, folded = render_to_string("playbooks/_step_picker.html", context).split("<details")
     assert connected.count('name="step_type"') == sum(is_connected.values())
     assert folded.count('name="step_type"') == folded.count("Not connected") > 0
