@@ -18,6 +18,7 @@ from apps.playbooks.editor import sections
 from apps.playbooks.editor.section_form import SectionForm
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
+from tests.playbooks.factories import RevisionFactory
 
 OTHER_ROLES_RE = re.compile(r"<summary>Other roles</summary>.*?</details>", re.DOTALL)
 
@@ -44,12 +45,13 @@ def test_dropdowns_omit_unused_roles_but_accept_them(ada: Person, team: Organisa
     [
         ("about", "reviewers: [team-lead]"),
         ("agreement", "approvals: {all_of: [team-lead]}"),
-        ("afterwards", "checklists: [{title: Tasks, items: [{text: Call., role: team-lead}]}]"),
+        ("checklists", "checklists: [{title: Tasks, items: [{text: Call., role: team-lead}]}]"),
     ],
 )
 def test_editor_shows_an_unused_role_only_if_selected(team: Organisation, section_slug: str, content: str) -> None:
-    section = sections.SECTIONS_BY_SLUG[section_slug]
-    form = SectionForm(section.specs, sections.read_values(section, content), sections.get_available_choices(team.pk))
+    content = f"version: 1\nslug: shop\nname: Shop\nsteps: [{{name: Call, manual: Call.}}]\n{content}\n"
+    playbook = RevisionFactory(organisation=team, content=content).playbook
+    form = SectionForm(playbook, sections.SECTIONS_BY_SLUG[section_slug], None)
     html = Template("{% fields form %}").render(Context({"form": form}))
     visible_html = OTHER_ROLES_RE.sub("", html)
     assert 'value="team-lead"' in visible_html

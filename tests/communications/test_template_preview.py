@@ -88,10 +88,10 @@ def test_every_placeholder_has_a_sample_unless_the_playbook_must_set_it(environm
     assert len(message_preview.notes) == 1
 
 
-@pytest.mark.parametrize("action", ["autosave", "preview"])
-def test_form_previews_input_as_text_without_saving(draft, amy, action):
-    form_data = {"operation": action, "audience": "public", "text": "<b>{inputs.impact}</b>"}
-    response = browser_for(amy).post("/message-templates/?playbook=back", form_data)
+@pytest.mark.parametrize("headers", [{}, {"HX-Request": "true"}], ids=["page", "fragment"])
+def test_form_previews_input_as_text_without_saving(draft, amy, headers):
+    form_data = {"operation": "preview", "audience": "public", "text": "<b>{inputs.impact}</b>"}
+    response = browser_for(amy).post("/message-templates/?playbook=back", form_data, headers=headers)
     assert response.content.decode().count("&lt;b&gt;[Impact]&lt;/b&gt;") == 3
     draft.refresh_from_db()
     assert draft.content == CONTENT

@@ -14,10 +14,10 @@ from apps.playbooks.definition.conditions import (
     Condition,
     parse_condition,
 )
-from apps.playbooks.editor.edit_text import update_step
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_yaml
 from apps.playbooks.linter.step_conditions import check_conditions_satisfiable, find_conflict
+from tests.playbooks.support.editor_forms import change_step
 
 FACTS = {"release.migrations": ["0042"], "release.flags": [], "incident.severity": "P1", "inputs.method": "reset",
          "inputs.corrupted": "no"}  # fmt: skip
@@ -152,5 +152,5 @@ def test_step_that_can_never_run_is_an_error_that_suggests_any_of():
 
 def test_list_survives_being_written_as_yaml():
     conditions = ["incident.severity in [P0, P1]", 'not method in [reset, "a, b"]']
-    definition = parse(update_step(PLAYBOOK % "[release.flags]", 1, {"only_if": conditions}))
+    definition = parse(change_step(PLAYBOOK % "[release.flags]", 1, only_if=conditions))
     assert [str(condition) for condition in parse(to_yaml(definition)).steps[0].only_if] == conditions

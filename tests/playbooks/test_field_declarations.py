@@ -20,7 +20,6 @@ from apps.playbooks.definition.plain_field import (
 from apps.playbooks.definition.vocabulary import TriggerLevel
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.field_specs import get_playbook_specs
-from apps.playbooks.editor.form_fields import AvailableChoices
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
@@ -32,6 +31,7 @@ from apps.playbooks.yaml_text.reader import parse_yaml
 from tests.conventions.sources import find_code_spans
 from tests.conventions.sources import read_document as read_doc
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.playbooks.factories import RevisionFactory
 
 EXTRA_YAML = "motto: Calm is contagious\nproverbs: [One step at a time]\nringers: 3\nsung: true\nloudness: critical\n"
 EXTRA_VALUES = {
@@ -54,7 +54,7 @@ def _extra_fields(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
             int,
             integer_field("How many ring the bell", maximum=12, page="cost"),
         ),
-        ("sung", bool, boolean_field("It is sung", page="messages")),
+        ("sung", bool, boolean_field("It is sung", page="agreement")),
         ("loudness", TriggerLevel, choice_field(TriggerLevel.WARNING, "How loud", page="afterwards")),
     ]
     monkeypatch.setattr(
@@ -96,13 +96,13 @@ def test_new_field_appears_in_diff() -> None:
         ("about", "motto", "What people say then"),
         ("use", "proverbs", "Wise words"),
         ("cost", "ringers", "How many ring the bell"),
-        ("messages", "sung", "It is sung"),
+        ("agreement", "sung", "It is sung"),
         ("afterwards", "loudness", "How loud"),
     ],
 )
-def test_new_field_appears_in_editor(page: str, name: str, label: str) -> None:
-    section = sections.SECTIONS_BY_SLUG[page]
-    form = SectionForm(section.specs, sections.read_values(section, MINIMAL_PLAYBOOK + EXTRA_YAML), AvailableChoices())
+def test_new_field_appears_in_editor(mavericks: Any, page: str, name: str, label: str) -> None:
+    playbook = RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK + EXTRA_YAML).playbook
+    form = SectionForm(playbook, sections.SECTIONS_BY_SLUG[page], None)
     assert form.fields[name].label == label
     assert form[name].value()
 

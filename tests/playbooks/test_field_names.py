@@ -3,7 +3,7 @@
 import jsonschema
 import pytest
 
-from apps.playbooks.editor.edit_text import set_fields, update_step
+from apps.playbooks.editor.edit_text import set_fields
 from apps.playbooks.file_format.field_names import STANDARD_NAMES, standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.schema import json_schema
@@ -11,6 +11,7 @@ from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
+from tests.playbooks.support.editor_forms import change_step
 
 OLD_TEXT = """\
 version: 1
@@ -118,7 +119,7 @@ def test_schema_marks_the_old_names_deprecated():
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT], ids=["deprecated", "standard"])
 def test_editor_writes_the_standard_names(text):
     # `safeguards` and `gives_up_seconds` are the deprecated names of the two fields checked below.
-    edited = update_step(set_fields(text, {"safeguards": ["None."]}), 1, {"gives_up_seconds": 9})
+    edited = change_step(set_fields(text, {"safeguards": ["None."]}), 1, gives_up_seconds=9)
     assert "preconditions: [None.]" in edited
     assert "timeout_seconds: 9" in edited
     assert parse(edited).steps[0].gives_up_seconds == 9

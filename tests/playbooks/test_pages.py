@@ -7,6 +7,7 @@ import pytest
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.shipped import load_built_in
+from tests.editor_pages import EditorPage
 from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 from tests.playbooks.factories import RevisionFactory
@@ -22,10 +23,13 @@ def get_hidden_field(response, name):
     return match[1] or ""
 
 
-def save_draft(client, content, page, **fields):
-    """Post the editor form with the revision number and edit count from `page`, which detect concurrent edits."""
-    version_fields = {name: get_hidden_field(page, name) for name in ("number", "edits")}
-    return client.post(f"{PLAYBOOK_URL}/draft/", {"content": content, "comment": "", **version_fields, **fields})
+def open_yaml_tab(person):
+    return EditorPage(browser_for(person), f"{PLAYBOOK_URL}/draft/")
+
+
+def publish_draft(client, comment):
+    edits = get_hidden_field(client.get(f"{PLAYBOOK_URL}/revisions/2/"), "edits")
+    return client.post(f"{PLAYBOOK_URL}/revisions/2/publication/", {"edits": edits, "comment": comment})
 
 
 def test_list_shows_published_revision_and_draft(mavericks, ivo):
@@ -57,15 +61,10 @@ def test_every_playbook_can_be_shown_edited_and_compared(mavericks, rae, content
 
 def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
     first_revision = RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
-    page = client.get(f"{PLAYBOOK_URL}/draft/")
-    assert "Publish revision 2" in page.content.decode()
-    assert save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page).status_code == 302
-    page = client.get(f"{PLAYBOOK_URL}/draft/")
-    assert "Step 4 check timeout increased" in page.content.decode()
-    response = save_draft(
-        client, LONGER_TIMEOUT_PLAYBOOK, page, operation="publish", comment="The portal starts slowly."
-    )
+    page = open_yaml_tab(rae)
+    assert page.fill({"content": LONGER_TIMEOUT_PLAYBOOK}).press(operation="save") == 200
+    assert "Must pass within (seconds) changed" in page.text
+    response = publish_draft(page.client, "The portal starts slowly.")
     assert response.headers["Location"] == f"{PLAYBOOK_URL}/"
     second_revision = Revision.objects.get(number=2)
     assert (second_revision.state, second_revision.comment) == ("published", "The portal starts slowly.")
@@ -74,63 +73,42 @@ def test_editing_creates_new_revision_that_can_be_published(mavericks, rae):
     assert first_revision.content == MINIMAL_PLAYBOOK
 
 
-def test_edit_can_be_saved_and_published_in_one_request(mavericks, rae):
+def test_rejected_publication_shows_error_and_keeps_the_draft(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
-    save_draft(
-        client, LONGER_TIMEOUT_PLAYBOOK, client.get(f"{PLAYBOOK_URL}/draft/"), operation="publish", comment="Longer."
-    )
-    assert Playbook.objects.get().published.content == LONGER_TIMEOUT_PLAYBOOK
-
-
-def test_rejected_publication_shows_error_and_saves_nothing(mavericks, rae):
-    RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
-    page = client.get(f"{PLAYBOOK_URL}/draft/")
-    response = save_draft(client, DELETE_ALL_PLAYBOOK, page, operation="publish", comment="Wide.")
+    page = open_yaml_tab(rae)
+    page.type({"content": DELETE_ALL_PLAYBOOK})
+    response = publish_draft(page.client, "Wide.")
     assert response.status_code == 422
     assert "would delete every key" in response.content.decode()
-    assert Revision.objects.count() == 1
+    assert Revision.objects.get(state="draft").content == DELETE_ALL_PLAYBOOK
 
 
 def test_invalid_text_is_redisplayed_with_line_number(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
+    page = open_yaml_tab(rae)
     invalid_text = MINIMAL_PLAYBOOK.replace("hosting.rollback", "hostings.rollback")
-    response = save_draft(client, invalid_text, client.get(f"{PLAYBOOK_URL}/draft/"))
-    html = response.content.decode()
-    assert response.status_code == 422
-    assert "Line 7:" in html
-    assert "hostings.rollback" in html
+    assert page.fill({"content": invalid_text}).press(operation="save") == 422
+    assert 'href="#line-7"' in page.response.text
+    assert page["content"] == invalid_text
 
 
-def test_concurrent_edit_returns_conflict_with_diff(mavericks, rae, ada):
+def test_concurrent_yaml_edits_merge_unless_they_change_the_same_field(mavericks, rae, ada):
     RevisionFactory(organisation=mavericks, published=True)
-    rae_client, ada_client = browser_for(rae), browser_for(ada)
-    pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
-    assert save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0]).status_code == 302
-    conflict = save_draft(ada_client, DELETE_ALL_PLAYBOOK, pages[1])
-    assert conflict.status_code == 409
-    assert "Step 3 deletes more keys:" in conflict.content.decode()
-    assert Revision.objects.get(number=2).content == LONGER_TIMEOUT_PLAYBOOK
-    # Saving again from the conflict page overwrites the other draft.
-    assert save_draft(ada_client, DELETE_ALL_PLAYBOOK, conflict).status_code == 302
-    assert Revision.objects.get(number=2).content == DELETE_ALL_PLAYBOOK
+    rae_page, ada_page = open_yaml_tab(rae), open_yaml_tab(ada)
+    assert rae_page.type({"content": LONGER_TIMEOUT_PLAYBOOK.replace("share:", "link:")}) == 200
+    assert ada_page.fill({"content": DELETE_ALL_PLAYBOOK}).press(operation="save") == 409
+    assert "link:" in Revision.objects.get(number=2).content
+    assert ada_page.keep("ours") == 200
+    assert Revision.objects.get(number=2).content == LONGER_TIMEOUT_PLAYBOOK.replace("share:", "*")
 
 
-def test_stale_edit_conflicts_with_newly_published_revision(mavericks, rae, ada):
+def test_stale_edit_does_not_revert_newly_published_revision(mavericks, rae, ada):
     RevisionFactory(organisation=mavericks, published=True)
-    rae_client, ada_client = browser_for(rae), browser_for(ada)
-    pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
-    # Rae publishes while Ada's editor still shows revision 1.
-    save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0], operation="publish", comment="The portal starts slowly.")
-    stale_text = MINIMAL_PLAYBOOK.replace("Tell the team", "Tell everybody")
-    conflict = save_draft(ada_client, stale_text, pages[1])
-    assert conflict.status_code == 409
-    assert "Step 4 check timeout decreased" in conflict.content.decode()
-    assert Revision.objects.count() == 2
-    # Saving again from the conflict page succeeds.
-    assert save_draft(ada_client, stale_text, conflict).status_code == 302
+    rae_page, ada_page = open_yaml_tab(rae), open_yaml_tab(ada)
+    rae_page.type({"content": LONGER_TIMEOUT_PLAYBOOK})
+    publish_draft(rae_page.client, "The portal starts slowly.")
+    assert ada_page.type({"content": MINIMAL_PLAYBOOK.replace("the team", "everybody")}) == 200
+    assert Revision.objects.get(number=3).content == LONGER_TIMEOUT_PLAYBOOK.replace("the team", "everybody")
 
 
 def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
@@ -139,7 +117,7 @@ def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
     html = client.post(f"{PLAYBOOK_URL}/preview/", {"content": DELETE_ALL_PLAYBOOK}).content.decode()
     assert html.strip().startswith('<div id="preview"')
     assert "Line 8: Step 3 would delete every key." in html
-    assert "Step 3 deletes more keys:" in html
+    assert "Prefix changed" in html
     assert "1 error blocks publishing" in html
     assert "Line 1:" in client.post("/playbooks/preview/", {"content": "- a"}).content.decode()
     assert Revision.objects.count() == 1
@@ -154,7 +132,9 @@ def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     assert Playbook.objects.get().published.number == 1
     RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK, published=True)
     assert "Must pass within (seconds) changed" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
-    assert client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/"
+    assert (
+        client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/steps/1/"
+    )
     assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
     client.post(f"{PLAYBOOK_URL}/revisions/3/discard/")
     assert Revision.objects.count() == 2

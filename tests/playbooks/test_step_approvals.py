@@ -6,7 +6,8 @@ import jsonschema
 import pytest
 
 from apps.playbooks.definition.playbook import ActionStep, Approvals, GateStep
-from apps.playbooks.editor.edit_text import update_step
+from apps.playbooks.definition.weaker_approvals import find_weakening
+from apps.playbooks.editor import step_order
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse, parse_json_text
 from apps.playbooks.file_format.schema import json_schema
@@ -15,10 +16,12 @@ from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
+from tests.editor_pages import EditorPage
 from tests.playbooks.catalogue import CATALOGUE
 from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
+from tests.playbooks.support.editor_forms import change_step
 
 GATE_STEP = (
     "  - {name: The hotfix may go out, approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 10}}\n"
@@ -97,32 +100,52 @@ def test_linter_checks_step_approvals():
 
 def test_step_approvals_can_be_edited_in_form(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=WITH_STEP_APPROVALS, published=True)
-    client = browser_for(rae)
-    html = client.get(f"{PLAYBOOK_URL}/draft/steps/3/").content.decode()
-    assert "Step approval" in html
-    form_data = {"name": "Clear cached share links", "with-prefix": "share:", "on_failure": "halt"}
-    approval_fields = {
-        "approvals-who": "all",
-        "approvals-voters": ["founder", "technical-lead"],
-        "approvals-due_minutes": "7",
-    }
-    # `number` and `edits` identify the version that the form was loaded from.
-    response = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | approval_fields | {"number": "1"})
-    assert response.status_code == 302, response.content.decode()
+    page = EditorPage(browser_for(rae), f"{PLAYBOOK_URL}/draft/steps/3/")
+    rule = {"approvals-who": "all", "approvals-voters": ["founder", "technical-lead"], "approvals-due_minutes": 7}
+    assert page.type(rule) == 200
     step = parse(Revision.objects.get(number=2).content).steps[2]
     assert step.approvals == Approvals(all_of=("founder", "technical-lead"), due_minutes=7)
     # Clearing the approval mode removes the rule.
-    cleared_fields = {"approvals-who": "", "number": "2", "edits": "0"}
-    assert client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | cleared_fields).status_code == 302
+    assert page.type({"approvals-who": ""}) == 200
     assert parse(Revision.objects.get(number=2).content).steps[2].approvals is None
 
 
 def test_changing_step_approvals_leaves_other_steps_intact():
-    new_text = update_step(
-        # Step 6 is the gate; None removes a field.
-        WITH_GATE,
-        6,
-        {"approvals": {"all_of": ["cto"], "any_of": None, "needed": None, "due_minutes": 3}},
-    )
+    new_text = change_step(WITH_GATE, 6, approvals={"all_of": ["cto"], "due_minutes": 3})
     assert parse(new_text).steps[:5] == parse(WITH_GATE).steps[:5]
     assert parse(new_text).steps[5].approvals == Approvals(all_of=("cto",), due_minutes=3)
+
+
+GUARDED = """\
+version: 1
+slug: guarded
+name: Guarded
+steps:
+  - {name: Back up, manual: Take a backup.}
+  - {name: Gate, approvals: {all_of: [cto]}, only_if: release.flags}
+  - {name: Verify, check: {path: /}}
+  - {name: Announce, use: chat.post, with: {text: Starting.}}
+  - {name: Delete keys, use: cache.delete_prefix, with: {prefix: "share:"}}
+  - {name: Restart, manual: Restart the workers.}
+"""
+
+
+@pytest.mark.parametrize(
+    ("content", "is_weaker"),
+    [
+        pytest.param(
+            GUARDED.replace("release.flags", "[release.flags, release.migrations]"), True, id="condition added"
+        ),
+        pytest.param(change_step(GUARDED, 2, only_if="release.migrations"), True, id="condition replaced"),
+        pytest.param(step_order.move(GUARDED, 2, 5), True, id="gate behind an action"),
+        pytest.param(step_order.move(GUARDED, 6, 1), True, id="manual step ahead of the gate"),
+        pytest.param(step_order.move(change_step(GUARDED, 5, name="Tidy"), 5, 1), True, id="action renamed and moved"),
+        pytest.param(GUARDED.replace(", only_if: release.flags", ""), False, id="condition removed"),
+        pytest.param(change_step(GUARDED, 2, name="Approval"), False, id="gate renamed"),
+        pytest.param(step_order.move(GUARDED, 2, 1), False, id="gate moved earlier"),
+        pytest.param(step_order.move(GUARDED, 2, 4), False, id="gate behind a check and a message"),
+        pytest.param(step_order.move(GUARDED, 6, 5), False, id="guarded steps reordered"),
+    ],
+)
+def test_gate_that_guards_less_is_a_weakening(content, is_weaker):
+    assert bool(find_weakening(parse(content), parse(GUARDED), ["cto"])) is is_weaker

@@ -503,6 +503,7 @@ PLAYBOOKS = {
     "POST playbooks:message_templates": requires(
         EDIT_PLAYBOOKS, query={"playbook": "{playbook}"}, body={"operation": "preview"}
     ),
+    "playbooks:messages": requires(EDIT_PLAYBOOKS),
     "playbooks:section": requires(EDIT_PLAYBOOKS),
     "playbooks:new_document": requires(EDIT_PLAYBOOKS),
     "playbooks:create_document": requires(EDIT_PLAYBOOKS),

@@ -76,8 +76,9 @@ def publish_new_revision(cast: DemoUsers) -> None:
     ) as partner:
         editor = partner.get_by_label("Playbook YAML")
         editor.fill(editor.input_value().replace("Check that the application loads", "The first page loads"))
-        partner.get_by_label("Change description").fill("Rename a step.")
         expect(partner.locator("#preview")).to_contain_text("The first page loads")
+        partner.get_by_role("button", name="Review and publish").click()
+        partner.get_by_label("Change description").fill("Rename a step.")
         partner.get_by_role("button", name=re.compile("^Publish revision")).click()
         expect(partner.locator("main")).to_contain_text(re.compile(r"Revision \d+ of .+ is published"))
 

@@ -84,8 +84,8 @@ def commit(text: str | None = None, name: str = "web.yaml") -> str:
 def edit_in_browser(content: str, by: Person) -> Revision:
     """Save the playbook `web` as the editor does."""
     playbook = Playbook.objects.get(slug="web")
-    version = drafts.get_editor_content(playbook).version
-    return drafts.save(playbook, by=by, content=content, version=version)
+    drafts.save(playbook, by=by, base=drafts.get_content(playbook), content=content)
+    return playbook.revisions.latest("number")
 
 
 def list_contents() -> list[str]:

@@ -30,20 +30,19 @@ def assert_accessible(page):
 def test_template_is_previewed_while_typing(browser, base_url, author, published):
     page = sign_in(browser, base_url, author)
     page.goto(EDITOR_URL)
-    save = page.get_by_role("button", name="Save draft")
+    publish = page.get_by_role("button", name="Review and publish")
     preview = page.locator("[data-channel]:visible")
     assert_first_screen(
-        page, save, page.get_by_role("link", name="Notice"), page.locator("#id_text"), preview, max_words=170
+        page, publish, page.get_by_role("link", name="Notice"), page.locator("#id_text"), preview, max_words=170
     )
     page.get_by_role("radio", name="Email").check()
     page.get_by_label("Subject").fill("Back to ")
     page.get_by_role("button", name="Insert {target.version}").click()
     expect(preview).to_contain_text("Back to v2.30.4")
     expect(preview).to_have_attribute("data-channel", "email")
-    expect(page.locator("#save-state")).to_have_text("Unsaved changes")
+    expect(page.locator("#save-state")).to_contain_text("Saved")
     assert_accessible(page)
-    page.get_by_label("Subject").press("Enter")
-    expect(page.get_by_role("link", name="Draft revision 2")).to_be_visible()
+    assert "Back to {target.version}" in Revision.objects.get(state="draft").content
 
 
 def test_long_template_is_editable_without_javascript(browser, base_url, author):

@@ -22,13 +22,13 @@ __all__ = ["base_url", "browser"]
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
-def test_save_stays_in_view_and_enter_saves(browser, base_url, mavericks, rae):
+def test_actions_stay_in_view_and_enter_saves(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
     page = sign_in(browser, base_url, rae)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
-    save_button = page.get_by_role("button", name="Save draft")
+    publish_button = page.get_by_role("button", name="Review and publish")
     name_field = page.get_by_label("Step name")
-    assert_first_screen(page, save_button, name_field, page.get_by_role("heading", name="Validation"), max_words=220)
+    assert_first_screen(page, publish_button, name_field, page.get_by_role("heading", name="Validation"), max_words=220)
     for scheme in ("light", "dark"):
         page.emulate_media(color_scheme=scheme)
         assert list_accessibility_issues(page) == []
@@ -37,11 +37,11 @@ def test_save_stays_in_view_and_enter_saves(browser, base_url, mavericks, rae):
     for screen in (SMALL_PHONE_SCREEN, ZOOMED_SCREEN, DESKTOP_SCREEN):
         page.set_viewport_size(screen)
         page.evaluate("scrollTo(0, document.body.scrollHeight)")
-        expect(save_button).to_be_in_viewport(ratio=0.99)
+        expect(publish_button).to_be_in_viewport(ratio=0.99)
 
     name_field.fill("Flags off")
     name_field.press("Enter")
-    expect(page.get_by_role("heading", name="Step 1: Flags off")).to_be_visible()
+    expect(page.get_by_role("link", name="Flags off")).to_be_visible()
     assert Playbook.objects.get().published.number == 1
 
 
@@ -72,8 +72,7 @@ def test_dialogs_work_on_a_phone_without_javascript(browser, base_url, mavericks
     page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     page.get_by_role("button", name="Add step").click()
-    page.get_by_label("Step type").select_option(index=1)
-    page.get_by_role("dialog").get_by_role("button", name="Add step").click()
+    page.get_by_role("dialog").locator("[name=step_type]").first.click()
     expect(page.get_by_text("Draft revision 2", exact=True)).to_be_visible()
 
     page.goto(f"{PLAYBOOK_URL}/")

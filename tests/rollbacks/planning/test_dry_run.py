@@ -160,11 +160,11 @@ def test_dry_run_button_saves_unsaved_changes_only(scenario: Any) -> None:
     client = sign_in(PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"]))
     editor_url, query = f"/playbooks/{playbook.slug}/draft/", f"?environment={environment.pk}"
     for path in ("", "steps/1/", "sections/about/"):
-        assert f'formaction="{query}"' in compact_html(client.get(editor_url + path))
+        assert 'name="operation" value="dry_run"' in compact_html(client.get(editor_url + path))
     dry_run_url = f"/rollbacks/dry-runs/{playbook.slug}/{query}"
     assert f"{dry_run_url}&amp;revision=1" in compact_html(client.get(f"/playbooks/{playbook.slug}/revisions/1/"))
     for text, draft_count in ((PLAYBOOK, 0), (PLAYBOOK.replace("share:", "links:"), 1)):
-        response = client.post(editor_url + query, {"operation": "dry_run", "number": 1, "content": text})
+        response = client.post(editor_url + query, {"operation": "dry_run", "base": PLAYBOOK, "content": text})
         assert response.headers["Location"] == dry_run_url
         assert playbook.revisions.filter(state="draft").count() == draft_count
     assert "prefix links:" in compact_html(client.get(dry_run_url))

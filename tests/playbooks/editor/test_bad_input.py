@@ -37,9 +37,7 @@ def test_invalid_text_is_reported_with_line_and_preserved(
     assert expected_error in preview.content.decode()
     response = client.post(f"{DRAFT_URL}/", {"content": text})
     assert response.status_code == 422
-    # The submitted text is shown again and autosaved.
-    assert "Put the previous version back" in response.content.decode()
-    assert "You have unsaved changes" in client.get(f"{DRAFT_URL}/").content.decode()
+    assert response.context["form"]["content"].value() == text
     assert Revision.objects.count() == 1
 
 
@@ -49,24 +47,31 @@ def test_ten_megabyte_body_returns_413(mavericks: Any, rae: Any) -> None:
     assert response.status_code == 413
 
 
-@pytest.mark.parametrize("path", ["parts/about/", "parts/agreement/", "steps/1/", "steps/", "steps/1/place/"])
+@pytest.mark.parametrize(
+    "path",
+    [
+        *("sections/about/", "sections/agreement/", "sections/checklists/", "sections/messages/"),
+        *("steps/", "steps/1/", "steps/1/move/", "steps/1/copy/", "steps/1/removal/", "steps/1/conversion/"),
+    ],
+)
 def test_malformed_fields_never_cause_500(mavericks: Any, rae: Any, path: str) -> None:
     RevisionFactory(organisation=mavericks, published=True)
+    client = browser_for(rae)
     malformed_fields = {
         "contacts-9999-name": "\x00",
         "contacts-0-url": "x",
         "approvals-who": "all",
         "approvals-needed": "1e9",
+        "checklists-0-items-0-text": " ",
+        "checklists-0-items-1-role": "nobody",
         "add_row": "x" * 999,
+        "move_up": "contacts-0",
         "destination": "²",
         "step_type": "use:",
-        "digest": "\x00",
+        "position": "1",
+        "index": "²",
+        "keep": ":",
         "links-0-title": "a\nb",
     }
-    assert browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields).status_code < 500
-    assert (
-        browser_for(rae)
-        .post(f"{DRAFT_URL}/{path}", malformed_fields | {"add_row": "", "operation": "autosave"})
-        .status_code
-        < 500
-    )
+    for extra in ({}, {"add_row": "", "operation": "autosave"}, {"base": "\x00"}, {"base": "- a"}, {"position": "99"}):
+        assert client.post(f"{DRAFT_URL}/{path}", malformed_fields | extra).status_code < 500

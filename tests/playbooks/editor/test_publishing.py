@@ -1,4 +1,4 @@
-"""Publishing from the editor's tabs, the review state, and errors in the side panel."""
+"""Publishing from the editor's tabs, and the review state."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle, review
-from apps.playbooks.editor.sections import SECTIONS
+from apps.playbooks.editor.sections import SECTIONS_BY_SLUG
 from apps.playbooks.models import Document, Revision
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import ServiceFactory
+from tests.editor_pages import EditorPage
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 
@@ -31,7 +32,7 @@ IMPORT_QUESTIONS = [
 TAB_PATHS = [
     "draft/",
     "draft/steps/1/",
-    *(f"draft/sections/{section.slug}/" for section in SECTIONS if section.slug != "messages"),
+    *(f"draft/sections/{slug}/" for slug in SECTIONS_BY_SLUG),
 ]
 
 
@@ -41,32 +42,14 @@ def published(rae: Person) -> Revision:
     return lifecycle.publish(draft, by=rae, comment="First")
 
 
-def build_details_form(browser: Any, text: str, action: str) -> dict[str, str]:
-    form = browser.get(f"{URL}/draft/sections/about/").context["form"]
-    return {"digest": form["digest"].value(), "operation": action, "name": text}
-
-
-def test_every_tab_can_publish(published: Revision, rae: Person) -> None:
-    browser = browser_for(rae)
-    assert [path for path in TAB_PATHS if b'value="publish"' not in browser.get(f"{URL}/{path}").content] == []
-    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "Started.", "publish"))
-    assert response["Location"] == f"{URL}/revisions/2/#publish"
-    assert "Started." in Revision.objects.get(number=2, state="draft").content
-
-
-@pytest.mark.parametrize("action", ["save", "autosave"])
-@pytest.mark.parametrize("text", ["x" * 300, ""], ids=["too-long", "empty"])
-def test_side_panel_reports_rejected_input(published: Revision, rae: Person, action: str, text: str) -> None:
-    browser = browser_for(rae)
-    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, text, action))
-    assert response.context["input_errors"] or response.context["preview"].blocker_count
-
-
-def test_yaml_tab_without_description_saves_and_continues(published: Revision, rae: Person) -> None:
-    content = MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"')
-    response = browser_for(rae).post(f"{URL}/draft/", {"content": content, "number": 1, "operation": "publish"})
-    assert response["Location"] == f"{URL}/revisions/2/#publish"
-    assert Revision.objects.get(number=2, state="draft").content == content
+@pytest.mark.parametrize("path", ["draft/", "draft/steps/1/", "draft/sections/about/", "draft/sections/checklists/"])
+def test_every_tab_continues_to_publication(published: Revision, rae: Person, path: str) -> None:
+    lifecycle.restore(published, by=rae)
+    page = EditorPage(browser_for(rae), f"{URL}/{path}")
+    assert 'value="publish"' in page.response.text
+    assert page.press(operation="publish") == 200
+    assert page.url == f"{URL}/revisions/2/"
+    assert Revision.objects.get(number=2).state == "draft"
 
 
 def test_new_playbook_is_published_without_typing(rae: Person) -> None:
@@ -79,19 +62,11 @@ def test_new_playbook_is_published_without_typing(rae: Person) -> None:
     assert Revision.objects.get().state == "published"
 
 
-def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person) -> None:
-    browser = browser_for(rae)
-    response = browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "x" * 300, "publish"))
-    assert (response.status_code, Revision.objects.count()) == (422, 1)
-    assert response.context["form"]["name"].value() == "x" * 300
-
-
-def test_publication_form_lists_unsaved_tabs(published: Revision, rae: Person) -> None:
-    lifecycle.restore(published, by=rae)
-    browser = browser_for(rae)
-    browser.post(f"{URL}/draft/sections/about/", build_details_form(browser, "Started.", "autosave"))
-    unsaved_tabs = browser.get(f"{URL}/revisions/2/").context["unsaved_tabs"]
-    assert [tab["url"] for tab in unsaved_tabs] == [f"{URL}/draft/sections/about/"]
+@pytest.mark.parametrize("name", ["x" * 300, ""], ids=["too-long", "empty"])
+def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person, name: str) -> None:
+    page = EditorPage(browser_for(rae), f"{URL}/draft/sections/about/")
+    assert page.fill({"name": name}).press(operation="publish") == 422
+    assert (page["name"], Revision.objects.count()) == (name, 1)
 
 
 def test_concurrent_edit_keeps_description_and_publishes_nothing(published: Revision, rae: Person) -> None:
@@ -130,10 +105,10 @@ def in_review(published: Revision, rae: Person, tess: Person) -> Revision:
     return lifecycle.publish(lifecycle.create_draft(rae.organisation, by=rae, content=REVIEWED), by=rae, comment="Why")
 
 
-def test_every_tab_offers_review_if_reviewers_are_required(published: Revision, rae: Person, tess: Person) -> None:
-    lifecycle.create_draft(rae.organisation, by=rae, content=REVIEWED)
-    browser = browser_for(rae)
-    assert [path for path in TAB_PATHS if b"Request review" not in browser.get(f"{URL}/{path}").content] == []
+def test_review_is_offered_if_reviewers_are_required(published: Revision, rae: Person, tess: Person) -> None:
+    page = EditorPage(browser_for(rae), f"{URL}/draft/")
+    page.fill({"content": REVIEWED}).press(operation="publish")
+    assert "Request review of revision 2" in page.text
 
 
 def test_review_and_awaited_role_are_shown_everywhere(in_review: Revision, rae: Person) -> None:

@@ -115,11 +115,10 @@ def test_removed_step_can_be_reinserted() -> None:
     assert to_document(parse(step_order.insert(text, 2, removed))) == to_document(parse(TEXT))
 
 
-def test_new_and_duplicated_steps_are_inserted_at_position() -> None:
+def test_new_step_is_inserted_at_position() -> None:
     step_lines = step_order.render_step({"name": "Ask the shop", "human": "Call them."})
     # A position past the end appends.
     assert get_step_names(step_order.insert(TEXT, 99, step_lines))[-1] == "Ask the shop"
-    assert get_step_names(step_order.duplicate(TEXT, 1)) == ["Turn off the flags", *get_step_names(TEXT)]
 
 
 def test_flow_style_steps_can_be_moved() -> None:

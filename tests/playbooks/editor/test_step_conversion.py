@@ -9,7 +9,7 @@ from django.test import Client
 
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks.definition.playbook import ActionStep, HumanStep
-from apps.playbooks.editor import conversion, conversion_choices, drafts, step_actions, step_order
+from apps.playbooks.editor import conversion, conversion_choices, drafts, step_order
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from tests.html import compact_html
@@ -56,14 +56,12 @@ def playbook(mavericks: Any) -> Playbook:
 
 
 def get_text(playbook: Playbook) -> str:
-    return drafts.get_editor_content(playbook).text
+    return drafts.get_content(playbook)
 
 
 def post(client: Client, playbook: Playbook, path: str, **data: Any) -> Any:
-    """Post to a step URL with the digest of the current steps."""
-    return client.post(
-        f"{STEPS_URL}/{path}/", {"digest": step_actions.compute_steps_digest(get_text(playbook)), **data}
-    )
+    """Post to a step URL from a page that shows the current draft."""
+    return client.post(f"{STEPS_URL}/{path}/", {"base": get_text(playbook), **data})
 
 
 def test_offer_converts_in_place_and_keeps_safeguards_and_comments(playbook: Playbook, rae: Any) -> None:
@@ -136,9 +134,8 @@ def test_undo_follows_a_moved_step_and_removes_only_its_own_inputs(mavericks: An
     ids=["gap", "other approvals and conditions", "destructive", "not manual"],
 )
 def test_steps_that_cannot_be_absorbed(playbook: Playbook, rae: Any, position: int, absorb: list[int]) -> None:
-    digest = step_actions.compute_steps_digest(PLAYBOOK)
     with pytest.raises(InvalidInputError) as raised:
-        conversion.convert(playbook, position, "check", by=rae, expected_digest=digest, absorb=absorb)
+        conversion.convert(playbook, position, "check", by=rae, base=PLAYBOOK, absorb=absorb)
     assert raised.value.extra["field"] == "absorb"
 
 
@@ -172,7 +169,7 @@ def test_destructive_offer_has_no_one_click_button(mavericks: Any, rae: Any) -> 
 
 def test_stale_or_invalid_request_changes_nothing(playbook: Playbook, rae: Any) -> None:
     client = browser_for(rae)
-    assert client.post(f"{STEPS_URL}/2/conversion/", {"digest": "stale", "action": "check"}).status_code == 302
+    assert client.post(f"{STEPS_URL}/2/conversion/", {"digest": "stale", "action": "check"}).status_code == 409
     assert post(client, playbook, "6/conversion", action="check").status_code == 302
     assert post(client, playbook, "99/conversion", action="check").status_code == 404
     for data in ({"action": "use:no.such"}, {"action": "offer:hosting.rollback"}, {"action": "check", "absorb": "x"}):
@@ -197,3 +194,9 @@ def test_every_replacement_gives_a_parseable_step() -> None:
         lines = "\n".join(step_order.render_step(dict(choice.steps[0])) for choice in group.replacements)
         steps = parse(step_order.replace(PLAYBOOK, range(1, 7), lines)).steps
         assert len(steps) == len(group.replacements)
+
+
+def test_conversion_does_not_overwrite_a_concurrent_edit(playbook: Playbook, rae: Any, ada: Any) -> None:
+    edited = drafts.save(playbook, by=ada, base=PLAYBOOK, content=PLAYBOOK.replace("**Deployments**", "**Releases**"))
+    post(browser_for(rae), playbook, "2/conversion", action="check", base=PLAYBOOK)
+    assert get_text(playbook) == edited
