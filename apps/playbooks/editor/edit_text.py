@@ -20,7 +20,8 @@ from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.writer import emit, is_plain_scalar
 
-LIST_ITEM_RE = re.compile(r"^( *)- ", re.MULTILINE)
+# The indentation of a block list's key, and how much further its first item is indented.
+LIST_START_RE = re.compile(r"^( *)\w+:(?: +#.*| *)\n(?: *(?:#.*)?\n)*\1( *)- ", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -138,8 +139,8 @@ def _merge_field(old_text: str, name: str, value: object) -> list[str]:
     yaml.preserve_quotes = True
     yaml.width = 1_000_000  # never wrap lines
     # Match the list indentation that the author used.
-    first_item = LIST_ITEM_RE.search(old_text)
-    dash_indent = first_item.group().index("-") if first_item else 2
+    first_list = LIST_START_RE.search(old_text)
+    dash_indent = len(first_list[2]) if first_list else 2
     yaml.indent(mapping=2, sequence=dash_indent + len("- "), offset=dash_indent)
     buffer = StringIO()
     try:

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from django import forms
 from django.http import QueryDict
 
+from apps.core.editing.matching import match_items
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.editor.draft_form import DraftForm
@@ -48,7 +49,8 @@ class MessageForm(DraftForm):
         self.initial |= {key: value.strip() for key, value in asdict(self.saved).items()} | {"index": self.position}
         self.fields["name"].widget.attrs["autofocus"] = self.is_new
         path = f"messages[{self.position}]"
-        self.field_by_path = {path: "name"} | {f"{path}.{key}": key for key in asdict(self.saved)}
+        # A duplicate name is reported on the later template, which may be another one.
+        self.field_by_path = {"messages": "name"} | {f"{path}.{key}": key for key in asdict(self.saved)}
 
     @property
     def message(self) -> Message:
@@ -67,7 +69,11 @@ class MessageForm(DraftForm):
         return set_fields(self.base_content, {"messages": rows})
 
     def get_url(self) -> str:
-        return "?" + urlencode({"playbook": self.playbook.slug, "template": self.message.name})
+        """Return this template's page under its saved name, which someone else may have changed."""
+        own, saved = (read_document(text).get("messages") or [] for text in (self.own_content, self.saved_content))
+        index = match_items(own, saved).get(self.position)
+        name = self.message.name if index is None else saved[index]["name"]
+        return "?" + urlencode({"playbook": self.playbook.slug, "template": name})
 
 
 class MessageDeletionForm(MessageForm):

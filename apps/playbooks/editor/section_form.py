@@ -110,6 +110,11 @@ class DynamicForm(DraftForm):
     def clean(self) -> dict[str, Any]:
         """Require roles if approval is required, because an empty list would mean that no approval is needed."""
         cleaned_data = super().clean() or self.cleaned_data
+        for name, control in self.fields.items():
+            # Checkboxes are posted in page order. Keep the author's, because it is part of the content hash.
+            if isinstance(control, forms.MultipleChoiceField) and (checked := cleaned_data.get(name)):
+                kept = [value for value in control.initial or () if value in checked]
+                cleaned_data[name] = kept + [value for value in checked if value not in kept]
         for prefix in self.rule_prefixes:
             requires_approval = cleaned_data.get(f"{prefix}-who") in ("all", "any")
             if requires_approval and cleaned_data.get(f"{prefix}-voters") == []:

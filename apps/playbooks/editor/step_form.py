@@ -87,6 +87,10 @@ class StepForm(DynamicForm):
         """Return the page of this step, or of the one at `position` in the form's own content, wherever it is now."""
         return get_step_url(self.playbook.slug, self.own_content, position or self.position, self.saved_content)
 
+    def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
+        """A step's rule must name approvers, so without them its other options are dropped too."""
+        return super()._get_rule_value(node, path) if self.cleaned_data[f"{node.name}-who"] in ("all", "any") else None
+
     def _add_step_fields(self, *names: str) -> list[LayoutNode]:
         specs = dict(get_step_specs())
         is_message = isinstance(self.step, ActionStep) and self.step.is_message
