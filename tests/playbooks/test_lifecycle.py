@@ -103,7 +103,7 @@ def test_concurrent_edit_is_not_overwritten(mavericks, rae):
         lifecycle.revise(revision, by=rae, content=DELETE_ALL_PLAYBOOK, edits=0)
     assert exc_info.value.code == "changed_meanwhile"
     assert exc_info.value.extra["edits"] == 1
-    assert "Step 3 deletes more keys: prefix changed from share: to *." in exc_info.value.extra["difference"]
+    assert any("Prefix changed from “share:” to “*”" in change for change in exc_info.value.extra["difference"])
     # Publishing from the stale version is rejected too.
     with pytest.raises(ApplicationError):
         lifecycle.publish(revision, by=rae, comment="Unread.", edits=0)

@@ -131,7 +131,7 @@ def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     client.post(f"{PLAYBOOK_URL}/revisions/1/publication/", form_data)
     assert Playbook.objects.get().published.number == 1
     RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK, published=True)
-    assert "Must pass within (seconds) changed" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
+    assert "Must pass within (seconds) changed" in client.get(f"{PLAYBOOK_URL}/revisions/2/").text
     assert (
         client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/steps/1/"
     )

@@ -52,6 +52,7 @@ def show_preview(request: Request, slug: str = "") -> HttpResponse:
     context = build_preview_context(
         playbook, content, request.person, request.GET.get("tab", "text"), _get_step(request)
     )
+    context["may_publish"] = permissions.may_publish(request.person)
     if playbook:
         context |= build_header_context(playbook, "", request.person)
     return render(request, "playbooks/_preview_update.html", context)
