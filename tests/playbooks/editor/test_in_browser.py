@@ -49,7 +49,7 @@ def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, maverick
         click(page.get_by_role("button", name=name).or_(page.get_by_role("link", name=name)).last)
 
     def write(label, text):
-        field = page.get_by_role("textbox", name=label)
+        field = page.get_by_role("textbox", name=label, exact=True)
         page.wait_for_load_state()
         if not field.evaluate("field => field === document.activeElement"):
             click(field)
@@ -83,6 +83,7 @@ def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, maverick
     reviewer = page.locator("[name=reviewers][value=incident-commander]")
     click(reviewer)
     press("Dry run")
+    expect(page.get_by_role("heading", name="Publishing checks")).to_be_visible()
     press("Review and publish")
     write("Change description", "First version.")
     press("Request review")
