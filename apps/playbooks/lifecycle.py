@@ -60,7 +60,7 @@ def create_draft(
 
 
 @transaction.atomic
-def revise(revision: Revision, *, by: Person, content: str, edits: int, is_autosave: bool = False) -> Revision:
+def revise(revision: Revision, *, by: Person | System, content: str, edits: int, is_autosave: bool = False) -> Revision:
     """Update a draft, using `edits` as an optimistic lock. A change withdraws any open review request.
 
     One person's uninterrupted autosaves are a single entry in the audit log.

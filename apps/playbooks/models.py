@@ -168,25 +168,3 @@ class GitSource(OrganisationRow):
         else:
             view = "blob"
         return f"{self.repository}/{view}/{self.commit}/{quote(self.path)}"
-
-
-class AutosavedForm(OrganisationRow):
-    """One person's autosaved input on one editor page, so that closing a tab loses nothing. Private to them.
-
-    `page` identifies the page: `text`, a section such as `parts/agreement`, or `steps/3`. `playbook` is null for a
-    playbook that does not exist yet.
-    """
-
-    playbook = TenantForeignKey(Playbook, null=True, related_name="+", on_delete=models.CASCADE)
-    person = TenantForeignKey("accounts.Person", related_name="+", on_delete=models.CASCADE)
-    page = models.CharField(max_length=60, db_column="place")
-    fields = models.JSONField()
-    saved_at = models.DateTimeField(auto_now=True, db_column="kept_at")
-
-    class Meta:
-        db_table = "playbooks_unsaved"
-        constraints = [
-            models.UniqueConstraint(
-                fields=["person", "playbook", "page"], name="one_autosaved_form_per_page", nulls_distinct=False
-            )
-        ]

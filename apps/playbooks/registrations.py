@@ -1,9 +1,11 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
+from apps.accounts.people.erasure import register_erasure_cleanup
 from apps.accounts.roles.staffing import register_role_requirements
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.approvals.rules.procedures import register_procedure_provider
 from apps.playbooks import library, lifecycle, review, shipped
+from apps.playbooks.editor import legacy_autosaves
 from apps.playbooks.views import contexts
 
 # Approval requests: called when a request is decided.
@@ -13,6 +15,9 @@ register_decision_handlers(
     facts=review.list_facts,
     section=contexts.build_review_section,
 )
+
+# People: data to delete when a person is erased.
+register_erasure_cleanup(legacy_autosaves.delete_for_person)
 
 # Pages: unfilled roles, and the playbooks that approval rules and service slugs refer to.
 register_role_requirements(library.iter_required_roles)

@@ -271,7 +271,7 @@ def lock_open_requests(revision: Revision) -> list[ApprovalRequest]:
     return list(get_open_requests(revision).select_for_update())
 
 
-def withdraw(approval_requests: list[ApprovalRequest], *, by: Person, reason: str) -> None:
+def withdraw(approval_requests: list[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void approval requests whose draft was changed or discarded."""
     for approval_request in approval_requests:
         lifecycle.void(approval_request, by=by, reason=reason)

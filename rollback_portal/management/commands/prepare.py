@@ -17,6 +17,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.sign_in import first_administrator
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import people
+from apps.playbooks.editor import legacy_autosaves
 from apps.playbooks.shipped import publish_applicable
 from apps.rollbacks.engine import known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
@@ -86,6 +87,7 @@ class Command(BaseCommand):
         for organisation in Organisation.objects.all():
             publish_applicable(organisation)
             create_missing_rules(organisation)
+        legacy_autosaves.migrate_all()
         if demo:
             from apps.demo.seed import seed
 
