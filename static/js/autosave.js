@@ -1,10 +1,12 @@
 // <form id="editor" data-autosave="scope">: saves as the user types. See apps/core/editing/forms.py for the other side.
 // Input stays in localStorage until the server has it, and any page with the same scope offers to restore it.
 // A request that got no answer is repeated unchanged before newer input is sent, because it may have been applied.
+// With data-explicit-save, only submitting the form sends its input. The value is "unsaved" if the form is bound.
 {
   const DEBOUNCE_MS = 500;
   const RETRY_MS = 5000;
   const form = document.querySelector("form[data-autosave]");
+  const isExplicit = form?.matches("[data-explicit-save]");
   const storagePrefix = `autosave:${form?.dataset.autosave}:`;
   const storageKey = storagePrefix + Math.random(); // one entry per page load
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
@@ -17,7 +19,7 @@
       return null;
     }
   };
-  let isDirty = false; // there is input that was not sent yet
+  let isDirty = form?.dataset.explicitSave === "unsaved"; // there is input that was not sent yet
   let isRefused = false; // the server found errors or conflicts in the last input
   let unanswered = null; // the entries of the request that is in flight or failed
   let queue = Promise.resolve();
@@ -89,6 +91,7 @@
     const { base } = earlier ? await post(url, earlier) : {};
     const replay = create("form", { method: "post", action: url, hidden: true });
     for (const [name, value] of withToken(entries)) replay.append(create("input", { type: "hidden", name, value: name === "base" ? base ?? value : value }));
+    if (isExplicit) replay.append(create("input", { type: "hidden", name: "operation", value: "restore" }));
     document.body.append(replay);
     markSubmitted(key);
     HTMLFormElement.prototype.submit.call(replay);
@@ -109,16 +112,15 @@
     form.before(banner);
   }
 
-  // Only the answer to the submission proves that it arrived: not a reload, and not the page after a sign-in.
+  // Only the answer to the submission proves that it arrived: not a reload, a typed URL or the page after a sign-in.
   const submittedKey = withStorage(() => sessionStorage.getItem("autosave:submitted"));
   if (submittedKey) {
     const { type, responseStatus = 200 } = performance.getEntriesByType("navigation")[0];
-    if (type === "navigate" && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell")) localStorage.removeItem(submittedKey);
+    if (type === "navigate" && document.referrer && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell")) localStorage.removeItem(submittedKey);
     sessionStorage.removeItem("autosave:submitted");
   }
 
   if (form) {
-    document.querySelector("[data-save]").hidden = true;
     form.querySelector("input[autofocus]")?.select(); // a default name, ready to be typed over
     for (const key of withStorage((storage) => Object.keys(storage)) ?? []) {
       if (key.startsWith(storagePrefix)) offerRestore(key, JSON.parse(localStorage.getItem(key)));
@@ -131,13 +133,20 @@
       if (target.type === "search") return;
       [isDirty, isLeaving] = [true, false];
       store();
+      if (isExplicit) return;
       if (!unanswered) showState("Saving…");
       clearTimeout(timer);
       timer = setTimeout(save, DEBOUNCE_MS);
     });
-    addEventListener("online", save);
     addEventListener("pageshow", ({ persisted }) => persisted && location.reload()); // its base would be out of date
     addEventListener("beforeunload", (event) => isUnsaved() && !isLeaving && event.preventDefault());
+  }
+
+  if (isExplicit) {
+    form.addEventListener("submit", () => markSubmitted(storageKey));
+  } else if (form) {
+    document.querySelector("[data-save]").hidden = true;
+    addEventListener("online", save);
 
     // Links and forms wait for pending input, so that the next page shows it.
     document.addEventListener("click", async (event) => {

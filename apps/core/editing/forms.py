@@ -37,9 +37,10 @@ class ErrorRow(NamedTuple):
 class EditConflictError(ApplicationError):
     """Nothing was saved, because the user must first choose between their values and someone else's."""
 
-    def __init__(self, conflicts: Sequence[ConflictRow]) -> None:
+    def __init__(self, conflicts: Sequence[ConflictRow], **extra: object) -> None:
         labels = "; ".join(conflict.label for conflict in conflicts)
-        super().__init__(f"Changed while you were editing: {labels}. Nothing was saved.", code="changed_meanwhile")
+        message = f"Changed while you were editing: {labels}. Nothing was saved."
+        super().__init__(message, code="changed_meanwhile", **extra)
         self.conflicts = conflicts
 
 
@@ -82,6 +83,11 @@ class MergingForm(forms.Form):
 
 def is_autosave(request: HttpRequest) -> bool:
     return request.POST.get("operation") == "autosave"
+
+
+def is_restore(request: HttpRequest) -> bool:
+    """Return True if the browser posts the stored input of a `data-explicit-save` form, to show it without saving."""
+    return request.POST.get("operation") == "restore"
 
 
 def render_autosave(request: HttpRequest, form: MergingForm, *, url: str, is_outdated: bool) -> HttpResponse:
