@@ -170,7 +170,10 @@ def create_postmortem(request: Request, id: str, body: NewPostmortem | None = No
 )
 @rest_api.idempotent
 def create_wording(request: Request, id: str, body: NewPostmortemRevision) -> Status[PostmortemResponse]:
-    """Returns 409 `changed_meanwhile`, with the other text in `theirs`, if another user changed the same section."""
+    """Returns 409 `changed_meanwhile`, with the other text in `theirs`, if another user changed the same section.
+
+    Changes to different sections, and to the selection of timeline events, are merged.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
     postmortem = _get_postmortem(request, id)
     changes = body.model_dump(exclude={"based_on", "timeline_events"}, exclude_none=True)

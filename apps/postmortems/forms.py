@@ -9,6 +9,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.pickers.registry import get_picker
+from apps.core.editing.forms import MergingForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Incident
@@ -33,11 +34,12 @@ class RevisionNumberForm(forms.Form):
     number = forms.IntegerField(min_value=1, max_value=MAX_REVISION_NUMBER)
 
 
-class RevisionForm(forms.Form):
-    """The section texts and selected events. `based_on` is the revision that the author started from."""
+class RevisionForm(MergingForm):
+    """The section texts and selected events. Revisions are immutable, so the number `based_on` identifies the base."""
 
     based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
-    chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
+    state = forms.CharField(required=False)  # the review state that the page showed
+    chosen = forms.TypedMultipleChoiceField(label="Timeline events", required=False, coerce=int)
 
     def __init__(self, data: QueryDict | None, *, revision: PostmortemRevision, numbers: list[int]) -> None:
         """Add a text field per section. `numbers` are the sequence numbers of the events offered for the timeline."""

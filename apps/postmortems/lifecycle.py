@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from django.db import transaction
@@ -10,6 +11,8 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
+from apps.core.editing.forms import ConflictRow, EditConflictError
+from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import Incident
@@ -67,11 +70,19 @@ def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
 
 
 @transaction.atomic
-def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mapping[str, Any]) -> PostmortemRevision:
-    """Save a new revision and return the postmortem to draft. Fields missing from `changes` are kept.
+def revise(
+    postmortem: Postmortem,
+    *,
+    by: Person,
+    based_on: int,
+    changes: Mapping[str, Any],
+    choices: Mapping[str, Side] | None = None,
+    expected_state: str = "",
+) -> PostmortemRevision:
+    """Merge `changes` to revision `based_on` into a new revision, and return the postmortem to draft.
 
-    `based_on` is the number of the revision that the user edited. Concurrent edits to other fields are kept. If someone
-    else changed the same field, nothing is saved and `ApplicationError` is raised with their text in `theirs`.
+    Raises `EditConflictError` for sections that both sides changed and `choices` does not settle. With an
+    `expected_state`, raises `ApplicationError` instead of withdrawing an unseen review or publication.
 
     An out-of-date postmortem gets a new revision even without edits, and its unedited fields are generated again.
     """
@@ -83,26 +94,25 @@ def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mappin
     if base is None:
         raise InvalidInputError("Post-mortem revision not found.", field="based_on")
 
-    base_content = get_content(base)
-    latest_content = get_content(latest)
-    user_edits = {name: value for name, value in cleaned.items() if value != base_content[name]}
-    changed_fields = [name for name in user_edits if user_edits[name] != latest_content[name]]
-    # A field conflicts if someone else has also changed it since the base revision.
-    conflicts = {name: latest_content[name] for name in changed_fields if latest_content[name] != base_content[name]}
-    if conflicts:
-        raise _build_edit_conflict(latest, conflicts)
+    content = _merge_changes(base, latest, cleaned, Merger(choices or {}), by)
+    changed_fields = [name for name, value in get_content(latest).items() if value != content[name]]
     needs_refresh = is_out_of_date(postmortem)
     if not changed_fields and not needs_refresh:
         return latest
+    if expected_state and postmortem.state not in (expected_state, PostmortemState.DRAFT):
+        raise ApplicationError(
+            f"The post-mortem was {postmortem.state} while you were editing. Nothing was saved. Save again to return "
+            "it to draft.",
+            state=postmortem.state,
+        )
 
-    content = {**latest_content, **user_edits}
     generated_fields = [name for name in _list_generated_fields(latest) if name not in changed_fields]
     if needs_refresh:
         draft = build_initial_content(postmortem.incident)
         content |= {name: draft[name] for name in generated_fields}
     revision = _create_revision(postmortem, latest.number + 1, by, content, generated_fields=generated_fields)
     _return_to_draft(postmortem)
-    changed_titles = ", ".join(_get_section_title(name).lower() for name in changed_fields)
+    changed_titles = ", ".join(SECTION_TITLES.get(name, "Timeline").lower() for name in changed_fields)
     record_event(
         events.REVISED,
         postmortem,
@@ -123,16 +133,33 @@ def _list_generated_fields(revision: PostmortemRevision) -> list[str]:
     return [name for name, value in get_content(revision).items() if value == first_draft[name]]
 
 
-def _build_edit_conflict(latest: PostmortemRevision, their_edits: Mapping[str, object]) -> ApplicationError:
-    """Return the error for fields that another user edited concurrently. The message names only the first."""
-    first_field = next(iter(their_edits))
-    return ApplicationError(
-        f"Another user edited “{_get_section_title(first_field)}” while you were editing. Your "
-        "changes were not saved. Merge both versions and save again.",
-        code="changed_meanwhile",
-        number=latest.number,
-        theirs=their_edits,
-    )
+def _merge_changes(
+    base: PostmortemRevision, latest: PostmortemRevision, changes: Mapping[str, Any], merger: Merger, by: Person
+) -> dict[str, object]:
+    """Return the content of `latest` with the user's changes to `base`. Raises `EditConflictError`."""
+    ours = get_content(base) | dict(changes)
+    content = {
+        name: merger.merge(getattr(base, name), ours[name], getattr(latest, name), (name,)) for name in SECTION_TITLES
+    }
+    if merger.conflicts:
+        rows = [_describe_conflict(conflict, latest, by) for conflict in merger.conflicts]
+        theirs = {conflict.path[0]: conflict.theirs for conflict in merger.conflicts}
+        raise EditConflictError(rows, number=latest.number, theirs=theirs)
+    base_events, our_events = set(base.event_seqs), set(changes.get(TIMELINE_FIELD, base.event_seqs))
+    merged_events = (set(latest.event_seqs) - (base_events - our_events)) | (our_events - base_events)
+    return content | {TIMELINE_FIELD: _clean_event_numbers(latest.postmortem, list(merged_events))}
+
+
+def _describe_conflict(conflict: Conflict, latest: PostmortemRevision, viewer: Person) -> ConflictRow:
+    """Attribute their text to the revision that introduced it, which may be older than `latest`."""
+    name = str(conflict.path[0])
+    row = ConflictRow(conflict.key, SECTION_TITLES[name], conflict.ours, conflict.theirs, "Generated from the timeline")
+    if name in _list_generated_fields(latest):
+        return row
+    revisions = latest.postmortem.revisions
+    previous = revisions.exclude(**{name: conflict.theirs}).latest("number")
+    author = revisions.get(number=previous.number + 1).author
+    return replace(row, author=author.name, is_own=author == viewer)
 
 
 def _return_to_draft(postmortem: Postmortem) -> None:
@@ -258,7 +285,3 @@ def _create_revision(
 def get_content(revision: PostmortemRevision) -> dict[str, object]:
     """Return the section texts and the selected events, keyed by their form and API field names."""
     return {**{name: getattr(revision, name) for name in SECTION_TITLES}, TIMELINE_FIELD: revision.event_seqs}
-
-
-def _get_section_title(name: str) -> str:
-    return SECTION_TITLES.get(name, "Timeline")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from django.db.models import CharField
+from django.db.models import CharField, Q
 from django.db.models.functions import Cast
 
 from apps.incidents import events as incident_events
@@ -34,8 +34,8 @@ OMITTED_MEMBER_EVENT_KINDS = (
 )  # fmt: skip
 
 
-def list_candidates(incident: Incident) -> list[Event]:
-    """Return the events that an author can select for the post-mortem's timeline, oldest first."""
+def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Event]:
+    """Return the events that an author can select for the timeline and those already `selected`, oldest first."""
     # A rollback in a coordinated group repeats some of the group's events. List only the group's copy.
     grouped_rollbacks = Rollback.objects.filter(build_incident_filter(incident.pk), group__isnull=False)
     grouped_rollback_ids = grouped_rollbacks.values(subject_id=Cast("pk", CharField()))
@@ -45,7 +45,9 @@ def list_candidates(incident: Incident) -> list[Event]:
         .exclude(kind__startswith="postmortem.")
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
-    return history.build_timeline(events[:MAX_EVENTS])
+    return history.build_timeline(
+        history.events.filter(Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=selected))
+    )
 
 
 def select_key_events(events: Iterable[Event]) -> list[int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -16,7 +17,9 @@ from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import paginate_history, record_download
 from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.core.editing.forms import EditConflictError, is_restore
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
@@ -32,9 +35,8 @@ from apps.postmortems.forms import (
     RevisionNumberForm,
     TaskForm,
 )
-from apps.postmortems.lifecycle import TIMELINE_FIELD
 from apps.postmortems.meeting import build_calendar_response, get_default_start
-from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision
+from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.permissions import require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
 from apps.timeline.entries import parse_int_param
@@ -81,36 +83,40 @@ def create_postmortem(request: Request, pk: UUID) -> HttpResponse:
 
 @require_http_methods(["GET", "POST"])
 def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
-    """Edit the postmortem. On a conflict, both versions are shown so that the user can merge them."""
+    """Edit the postmortem. A rejected form keeps its base revision, so that a retry reverts no one's changes."""
     incident = _get_incident(request, pk)
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
-    events = timeline_selection.list_candidates(incident)
+    selected = set(chain.from_iterable(postmortem.revisions.values_list("event_seqs", flat=True)))
+    events = timeline_selection.list_candidates(incident, selected)  # saving would deselect an unlisted event
     event_numbers = [event.seq or 0 for event in events]  # the form selects timeline events by audit log position
     form = RevisionForm(request.POST or None, revision=postmortem.latest_revision, numbers=event_numbers)
-    missing_causes = _list_missing_causes(incident, postmortem)
-    context: dict[str, object] = {
-        "incident": incident,
-        "events": events,
-        "missing_causes": missing_causes,
-        "changes": staleness.list_changes(incident, postmortem.latest_revision),
-    }
-    if form.is_valid():
-        cleaned_data = form.cleaned_data
-        changes = {name: cleaned_data[name] for name in (*SECTION_TITLES, TIMELINE_FIELD)}
+    if form.is_valid() and not is_restore(request):
         try:
-            lifecycle.revise(postmortem, by=request.person, based_on=cleaned_data["based_on"], changes=changes)
+            lifecycle.revise(
+                postmortem,
+                by=request.person,
+                based_on=form.cleaned_data["based_on"],
+                changes=form.cleaned_data,
+                choices=form.choices,
+                expected_state=form.cleaned_data["state"],
+            )
+        except EditConflictError as error:
+            form.conflicts = error.conflicts
         except ApplicationError as error:
-            form.add_error(None, error.message)
-            other_texts = error.extra.get("theirs", {})  # the other editor's version of each conflicting section
-            context["conflicting_sections"] = [(SECTION_TITLES.get(name), text) for name, text in other_texts.items()]
-            # Base the form on the latest revision, so that the merged text can be saved.
-            latest_number = error.extra.get("number", cleaned_data["based_on"])
-            form.data = {**changes, "based_on": latest_number}
+            add_form_error(form, error)
         else:
             messages.success(request, "Post-mortem saved.")
             return redirect("postmortems:postmortem", pk)
-    return render(request, "postmortems/edit.html", {**context, "form": form}, status=422 if form.errors else 200)
+    context = {
+        "incident": incident,
+        "postmortem": postmortem,
+        "form": form,
+        "events": events,
+        "missing_causes": _list_missing_causes(incident, postmortem),
+        "changes": staleness.list_changes(incident, postmortem.latest_revision),
+    }
+    return render(request, "postmortems/edit.html", context, status=form.http_status)
 
 
 def _list_missing_causes(incident: Incident, postmortem: Postmortem) -> list[str]:
@@ -197,7 +203,7 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
     form = _build_task_form(request, incident, request.POST)
-    if form.is_valid():
+    if form.is_valid() and not is_restore(request):
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
         messages.success(
             request, "Action item added. It is tracked with the incident's follow-ups until it is completed."
@@ -208,7 +214,7 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
         "may_lead": may_lead(request.person, incident),
     }
     context |= {**_build_detail_context(request, incident, postmortem), "task_form": form}
-    return render(request, "postmortems/postmortem.html", context, status=422)
+    return render(request, "postmortems/postmortem.html", context, status=422 if form.errors else 200)
 
 
 def _build_detail_context(request: Request, incident: Incident, postmortem: Postmortem) -> dict[str, object]:

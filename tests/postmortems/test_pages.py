@@ -34,22 +34,6 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     assert "(outdated)" in browser.get(url, {"revision": 1}).content.decode()
 
 
-def test_conflicting_edit_shows_both_versions(browser_for, incident, ian, tom):
-    url = f"{incident.get_absolute_url()}postmortem/"
-    browser_for(ian).post(f"{url}new/")
-    browser_for(tom).post(f"{url}edit/", {"based_on": 1, "causes": "Nobody looked"})
-    browser = browser_for(ian)
-    conflict = browser.post(f"{url}edit/", {"based_on": 1, "causes": "The key was changed"})
-    html = conflict.content.decode()
-    assert conflict.status_code == 422
-    assert "Nobody looked" in html
-    assert "The key was changed" in html
-    # The form now refers to Tom's revision, so resubmitting it succeeds.
-    retry_data = {name: conflict.context["form"][name].value() for name in ("based_on", "causes")}
-    browser.post(f"{url}edit/", retry_data)
-    assert Postmortem.objects.get().latest_revision.causes == "The key was changed"
-
-
 def test_api_enforces_same_rules_as_pages(api_client_for, incident, ian, tom, stella, mallory):
     """Ian is the author and Tom the reviewer; Stella is a stakeholder, and Mallory belongs to another organisation."""
     url = f"/incidents/{incident.pk}/postmortem"
