@@ -26,6 +26,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
+from tests.editor_pages import EditorPage
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id, scenario
@@ -114,9 +115,7 @@ def test_new_revision_updates_generated_text_and_keeps_edits(incident, ian, publ
     url = f"{publish().get_absolute_url()}edit/"
     reviewed_text = render_both_versions(2)
     correct_start(incident, ian)
-    browser = browser_for(ian)
-    form = browser.get(url).context["form"]
-    browser.post(url, {name: form[name].value() for name in form.fields})
+    assert EditorPage(browser_for(ian), url).press() == 200
 
     postmortem = publish()
     assert not staleness.is_out_of_date(postmortem)

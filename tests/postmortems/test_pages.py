@@ -6,6 +6,7 @@ import pytest
 
 from apps.core.clock import database_now
 from apps.postmortems.models import Postmortem
+from tests.editor_pages import EditorPage
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -17,9 +18,7 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     assert "Start post-mortem" in browser.get(url).content.decode()
     # Ian drafts and edits it.
     assert browser.post(f"{url}new/").url == f"{url}edit/"
-    form = browser.get(f"{url}edit/").context["form"]
-    form_data = {name: form[name].value() for name in form.fields}
-    browser.post(f"{url}edit/", {**form_data, "causes": "## Why\n\n- The key <b>was</b> changed"})
+    EditorPage(browser, f"{url}edit/").fill({"causes": "## Why\n\n- The key <b>was</b> changed"}).press()
     html = browser.get(url).content.decode()
     assert "The key &lt;b&gt;was&lt;/b&gt; changed" in html
     assert "You cannot review your own revision" in html
