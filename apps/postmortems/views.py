@@ -197,11 +197,13 @@ def publish_postmortem(request: Request, pk: UUID) -> HttpResponse:
     return redirect("postmortems:postmortem", pk)
 
 
-@require_POST
+@require_http_methods(["GET", "POST"])
 def create_task(request: Request, pk: UUID) -> HttpResponse:
     incident = _get_incident(request, pk)
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
+    if request.method == "GET":  # signing in returns here if the session expired before the form was submitted
+        return redirect("postmortems:postmortem", pk)
     form = _build_task_form(request, incident, request.POST)
     if form.is_valid() and not is_restore(request):
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)

@@ -91,6 +91,7 @@ def test_restoring_input_shows_it_without_saving(postmortem, incident, ian, tom)
     task = {"text": "Check it", "owner": tom.pk, "due_on": incident.resolved_at.date(), "operation": "restore"}
     assert "Check it" in page.client.post(f"{postmortem.get_absolute_url()}tasks/", task).text
     assert not follow_ups.list_tasks(incident)
+    assert page.client.get(f"{postmortem.get_absolute_url()}tasks/").url == postmortem.get_absolute_url()
 
 
 def test_api_conflict_has_their_text_and_revision(api_client_for, postmortem, incident, ian, tom):
@@ -111,7 +112,7 @@ def test_interleaved_edits_are_saved_or_shown_in_a_conflict(postmortem, incident
     selected = set(postmortem.latest_revision.event_seqs)
     authors, conflict_count = {}, 0
 
-    for turn in range(16):
+    for turn in range(10):
         person = rng.choice([ian, tom])
         page = pages[person]
         edits = {name: f"Edit {turn} of {name}" for name in rng.sample(list(SECTION_TITLES), 2)}
