@@ -48,7 +48,11 @@ class WatchForm(_EnvironmentScopedForm):
         required=False,
     )
     every_minutes = forms.TypedChoiceField(
-        label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int, required=False, empty_value=60
+        label="Maximum frequency",
+        choices=INTERVAL_CHOICES,
+        coerce=int,
+        required=False,
+        empty_value=60,  # type: ignore[arg-type]
     )
     field_order = ("environment", "playbook", "severity")
 

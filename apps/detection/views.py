@@ -65,7 +65,9 @@ def create_watch(request: Request) -> HttpResponse:
     """Set up an automatic rollback. A link for an environment that already has one leads to its watch instead."""
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     choice = get_picker("environments", request.person).get_by_value(request.GET.get("environment", ""))
-    if choice and (watch := signals_page.get_visible_watches(request.person).filter(environment=choice.value).first()):
+    if choice and (
+        watch := signals_page.get_visible_watches(request.person).filter(environment__pk=choice.value).first()
+    ):
         return redirect(f"{reverse('detection:automatic_rollbacks')}#watch-{watch.pk}")
     initial: dict[str, object] = {"environment": choice.value if choice else None}
     form = WatchForm(request.POST if request.method == "POST" else None, person=request.person, initial=initial)

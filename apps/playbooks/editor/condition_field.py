@@ -114,10 +114,8 @@ class ConditionsWidget(forms.SelectMultiple):
 class ConditionsField(forms.Field):
     """A list of conditions in playbook syntax. Untouched conditions keep their spelling and order."""
 
-    def __init__(self, inputs: Sequence[Input], **kwargs: Any) -> None:
-        super().__init__(
-            widget=ConditionsWidget(inputs), **{"label": "Run this step only if", "required": False} | kwargs
-        )
+    def __init__(self, inputs: Sequence[Input]) -> None:
+        super().__init__(widget=ConditionsWidget(inputs), label="Run this step only if", required=False)
 
     def validate(self, value: list[str]) -> None:
         """Reject a comparison without a value. The playbook parser validates everything else."""

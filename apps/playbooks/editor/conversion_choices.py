@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
 from apps.deployments.connection_roles import ROLES
 from apps.playbooks.commands.apply import apply_offer, remove_covered
@@ -14,13 +13,19 @@ from apps.playbooks.commands.script import MAX_NEARBY_STEPS, NO_SURROUNDINGS, Ne
 from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import ProviderAction, get_installed_catalogue
 from apps.playbooks.definition.playbook import HumanStep, Step
-from apps.playbooks.editor.new_steps import BUILT_IN_STEPS, COMMON_USES, GENERIC_PROVIDER, ROLLBACK_USE, build_call
+from apps.playbooks.editor.new_steps import (
+    BUILT_IN_STEPS,
+    COMMON_USES,
+    ROLLBACK_USE,
+    Connections,
+    StepChoice,
+    build_call,
+    iter_provider_choices,
+)
 from apps.playbooks.file_format.field_names import to_standard_names
 from rollback_portal.sdk.contract import Risk
 
 OFFER_PREFIX = "offer:"
-
-Connections = Collection[tuple[str, str]]  # (role, provider slug)
 
 
 @dataclass(frozen=True)
@@ -101,7 +106,12 @@ def list_groups(
     Suggestions come first, then connected actions by connection role, then the actions of unconnected providers.
     `surroundings` are the neighbouring steps, some of whose commands an action may also replace.
     """
-    connected, unconnected = _build_action_choices(step, connections)
+    connected: dict[str, Replacement] = {}
+    unconnected: dict[str, Replacement] = {}
+    for choice in iter_provider_choices(connections):
+        kind, _, use = choice.step_type.partition(":")
+        if kind == "use":
+            (connected if choice.is_connected else unconnected)[use] = _build_action(step, use, choice)
 
     # Suggest the equivalents of the commands in the step's instructions, then common actions. `pop` avoids duplicates.
     suggested = list_offers(step, surroundings)
@@ -118,30 +128,6 @@ def list_groups(
         groups.append(ReplacementGroup(heading, sorted(in_role, key=lambda replacement: replacement.title)))
     groups.append(ReplacementGroup("Providers that are not connected", list(unconnected.values())))
     return [group for group in groups if group.replacements]
-
-
-class _ActionChoices(NamedTuple):
-    """Replacements by action ID, split by whether a connected provider implements the action."""
-
-    connected: dict[str, Replacement]
-    unconnected: dict[str, Replacement]
-
-
-def _build_action_choices(step: HumanStep, connections: Connections) -> _ActionChoices:
-    """Offer each installed action as a replacement for the manual step, titled after its first implementation."""
-    choices = _ActionChoices(connected={}, unconnected={})
-    for action_id, implementations in get_installed_catalogue().actions_by_use:
-        role, _, _action_name = action_id.partition(".")
-        connected = [candidate for candidate in implementations if (role, candidate.provider) in connections]
-        # The generic HTTP provider can fill every role, so it is listed only where it is connected.
-        non_generic = [candidate for candidate in implementations if candidate.provider != GENERIC_PROVIDER]
-        if connected:
-            provider_names = " or ".join(dict.fromkeys(candidate.name for candidate in connected))
-            choices.connected[action_id] = _build_action(step, action_id, connected[0], note=provider_names)
-        elif non_generic:
-            note = f"{ROLES[role]}, not connected"
-            choices.unconnected[action_id] = _build_action(step, action_id, non_generic[0], note=note)
-    return choices
 
 
 def find_replacement(
@@ -170,13 +156,13 @@ def _build_offer(step: HumanStep, offer: Offer) -> Replacement:
     )
 
 
-def _build_action(step: HumanStep, use: str, implementation: ProviderAction, note: str) -> Replacement:
+def _build_action(step: HumanStep, use: str, choice: StepChoice) -> Replacement:
     """Return the option to replace a manual step with the provider action `use`, written as "<role>.<action>"."""
-    title = implementation.action.title
+    title = choice.title
     steps = [{"name": title, **build_call(use)}]
     is_destructive = any(_iter_destructive_actions(steps))
     risk = _describe_risk(step, title, steps, is_destructive=is_destructive)
-    return Replacement(f"use:{use}", title, note, steps, is_destructive=is_destructive, risk=risk)
+    return Replacement(choice.step_type, title, choice.providers, steps, is_destructive=is_destructive, risk=risk)
 
 
 def _build_http_check(step: HumanStep) -> Replacement:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
+from apps.core.editing.matching import match_items
 from apps.playbooks.definition.labels import get_label
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
@@ -176,25 +177,10 @@ def row_to_input(row: dict[str, object]) -> dict[str, object]:
 
 
 def _preserve_rows_notation(row_spec: FieldSpec, old: list[object], new: list[object]) -> list[object]:
-    """Return the `new` rows, keeping the author's YAML shorthand and whitespace from `old` wherever possible."""
-    unused_old_rows = list(old)
-    rows = list(new)
-    # First, replace each unchanged row with its original, even if it has moved.
-    for index, row in enumerate(new):
-        normalised_row = normalise_value(row_spec, row)
-        for old_row in unused_old_rows:
-            if normalise_value(row_spec, old_row) == normalised_row:
-                rows[index] = old_row
-                unused_old_rows.remove(old_row)
-                break
-
-    # Then treat each remaining row as an edit of the old row at its position, unless that one was used above.
-    for index, (old_row, row) in enumerate(zip(old, rows, strict=False)):
-        is_changed = row not in old
-        was_edited_in_place = is_changed and old_row in unused_old_rows
-        if was_edited_in_place and isinstance(old_row, dict) and isinstance(row, dict):
-            rows[index] = preserve_notation(row_spec, old_row, row)
-    return rows
+    """Return the `new` rows, each written like the row of `old` that it came from, even if it has moved."""
+    old_values, new_values = ([normalise_value(row_spec, row) for row in rows] for rows in (old, new))
+    old_rows = {j: old[i] for i, j in match_items(old_values, new_values).items()}
+    return [preserve_notation(row_spec, old_rows.get(index), row) for index, row in enumerate(new)]
 
 
 def _preserve_group_notation(spec: FieldSpec, old: dict[str, object], new: dict[str, object]) -> dict[str, object]:

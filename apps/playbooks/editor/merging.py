@@ -49,7 +49,7 @@ def merge_yaml(
 def _merge_lines(base: str, ours: str, theirs: str, document: object) -> str:
     """Return the line-by-line merge, which keeps both sides' comments and layout, if it yields `document`."""
     merger = Merger()
-    content = "\n".join(merger.merge(*(text.split("\n") for text in (base, ours, theirs))) or [])
+    content = "\n".join(merger.merge(base.split("\n"), ours.split("\n"), theirs.split("\n")) or [])
     with suppress(InvalidPlaybookError):
         if not merger.conflicts and read_document(content) == document:
             return content

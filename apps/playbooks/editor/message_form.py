@@ -46,7 +46,7 @@ class MessageForm(DraftForm):
         self.position = next(matches, len(templates))
         self.is_new = self.position == len(templates)
         self.saved = BLANK_MESSAGE if self.is_new else templates[self.position]
-        self.initial |= {key: value.strip() for key, value in asdict(self.saved).items()} | {"index": self.position}
+        self.initial.update({key: value.strip() for key, value in asdict(self.saved).items()}, index=self.position)
         self.fields["name"].widget.attrs["autofocus"] = self.is_new
         path = f"messages[{self.position}]"
         # A duplicate name is reported on the later template, which may be another one.

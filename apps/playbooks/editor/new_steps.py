@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum
 from functools import cache
 from typing import NamedTuple
@@ -38,6 +38,7 @@ COMMON_USES = (
     "chat.post",
 )
 GENERIC_PROVIDER = "http"  # it can fill every role, so its actions are listed only where it is connected
+Connections = Collection[tuple[str, str]]  # (role, provider slug)
 REFERENCES = tuple(f"{{{name}}}" for name in PLACEHOLDER_TYPES)
 
 
@@ -87,7 +88,7 @@ def list_step_choices(organisation_id: UUID) -> list[StepChoice]:
         StepChoice(step_type, title, Purpose.VERIFY if "check" in fields else Purpose.MANUAL)
         for step_type, (title, fields) in BUILT_IN_STEPS.items()
     ]
-    choices += _iter_provider_choices(list_connections(organisation_id))
+    choices += iter_provider_choices(list_connections(organisation_id))
     choices.sort(key=lambda choice: choice.step_type.removeprefix("use:") not in COMMON_USES)
     choices.sort(key=lambda choice: (not choice.is_connected, list(Purpose).index(choice.purpose)))
     return choices
@@ -125,7 +126,7 @@ def list_connections(organisation_id: UUID) -> set[tuple[str, str]]:
     return set(connections.values_list("role", "connection__provider").distinct())
 
 
-def _iter_provider_choices(connections: set[tuple[str, str]]) -> Iterator[StepChoice]:
+def iter_provider_choices(connections: Connections) -> Iterator[StepChoice]:
     catalogue = get_installed_catalogue()
     for use, actions in catalogue.actions_by_use:
         role = use.partition(".")[0]
@@ -145,7 +146,7 @@ def _iter_provider_choices(connections: set[tuple[str, str]]) -> Iterator[StepCh
             yield StepChoice(f"ask:{use}", selected[0].check.title, Purpose.VERIFY, providers, is_connected)
 
 
-def _select_providers(role: str, slugs: list[str], connections: set[tuple[str, str]]) -> list[str]:
+def _select_providers(role: str, slugs: list[str], connections: Connections) -> list[str]:
     """Return the connected providers, or else those that could be connected. The generic one appears in one role."""
     connected = [slug for slug in slugs if (role, slug) in connections]
     return connected or [slug for slug in slugs if slug != GENERIC_PROVIDER or role == "backend"]

@@ -227,7 +227,8 @@ class DynamicForm(DraftForm):
             value = self._get_node_value(row, f"{path}[{playbook_index}]")
             if value and node.spec.name == CHECKLIST_ITEMS:  # without JavaScript, one field can hold several items
                 first_line, *other_lines = filter(None, map(str.strip, value["text"].splitlines()))
-                values += [value | {"text": first_line}, *({"text": line} for line in other_lines)]
+                values.append(value | {"text": first_line})
+                values.extend({"text": line} for line in other_lines)
             elif value and node.spec.name == "checklists":
                 if "items" in value:  # a checklist is saved once it has an item
                     values.append({"title": get_choice_label(value.get("when", "after")), **value})

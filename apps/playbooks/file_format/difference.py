@@ -292,4 +292,5 @@ def _longest_increasing_subsequence(order: list[int]) -> set[int]:
     for number in order:
         extendable = (subsequence for subsequence in subsequences if subsequence[-1] < number)
         subsequences.append([*max(extendable, key=rank), number])
-    return set(max(subsequences, key=rank))
+    longest = max(subsequences, key=rank)
+    return set(longest)

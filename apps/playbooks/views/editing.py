@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from urllib.parse import urlencode
 
 from django.contrib import messages
@@ -95,7 +95,7 @@ def handle_form(request: Request, form: DraftForm, render_page: Callable[[], Htt
 
 
 def render_editor(
-    request: Request, template: str, form: DraftForm, tab: str, context: dict[str, object] | None = None
+    request: Request, template: str, form: DraftForm, tab: str, context: Mapping[str, object] | None = None
 ) -> HttpResponse:
     playbook = form.playbook
     position = getattr(form, "position", None)
