@@ -252,6 +252,7 @@ if env.get_bool("BEHIND_PROXY"):
     ALLAUTH_TRUSTED_PROXY_COUNT = 1
 SECURE_REFERRER_POLICY = "same-origin"
 X_FRAME_OPTIONS = "DENY"
+DATA_UPLOAD_MAX_NUMBER_FIELDS = 10_000  # the playbook editor posts six for each checklist item
 DATA_UPLOAD_MAX_MEMORY_SIZE = 1_048_576  # bytes; larger bodies get 413
 LARGEST_UPLOAD = 106 * 1_048_576  # bytes, for signed-in uploads: 10 files of 10 MB
 CONTENT_SECURITY_POLICY = {

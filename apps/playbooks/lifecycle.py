@@ -99,13 +99,14 @@ def publish(
     by: Person | System,
     comment: str,
     edits: int | None = None,
+    seen_hash: str = "",
     justifications: Justifications | None = None,
 ) -> Revision:
     """Publish a draft as the revision that new plans use. Runs in progress keep their revision.
 
     If approval is required, it remains a draft and an approval request is created (see `review.get_open_requests`).
-    `edits` is an optimistic lock. `justifications` explain why linter warnings are acceptable, and default to the
-    comment.
+    `edits` and `seen_hash`, the content hash that the publisher saw, are optimistic locks; a discarded draft's number
+    is used again. `justifications` explain why linter warnings are acceptable, and default to the comment.
 
     Raises `ForbiddenError`; `InvalidInputError` for a missing comment or justification, or for linter errors;
     `ApplicationError` if this or a newer revision is already published.
@@ -116,7 +117,7 @@ def publish(
     revision = playbook.revisions.select_for_update().get(pk=revision.pk)
     _require_draft(revision)
     definition = library.get_definition(revision)
-    if edits is not None and revision.edits != edits:
+    if edits not in (None, revision.edits) or seen_hash not in ("", revision.content_hash):
         raise _build_edit_conflict_error(revision, definition)
     _require_not_superseded(revision, playbook)
     lint_report = _require_no_lint_errors(revision)
@@ -348,8 +349,7 @@ def _require_no_lint_errors(revision: Revision) -> LintReport:
 def _build_edit_conflict_error(revision: Revision, submitted: Definition) -> ApplicationError:
     changes = diff_playbooks(library.get_definition(revision), submitted).sentences
     return ApplicationError(
-        f"Someone else saved revision {revision.number} while you were editing. Your changes were not saved. "
-        "Review the differences, then save again.",
+        f"Revision {revision.number} changed after you loaded it. Review it, then try again.",
         code="changed_meanwhile",
         edits=revision.edits,
         difference=list(changes),

@@ -4,8 +4,7 @@ from apps.accounts.people.erasure import register_erasure_cleanup
 from apps.accounts.roles.staffing import register_role_requirements
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.approvals.rules.procedures import register_procedure_provider
-from apps.playbooks import library, lifecycle, review, shipped
-from apps.playbooks.editor import legacy_autosaves
+from apps.playbooks import legacy_autosaves, library, lifecycle, review, shipped
 from apps.playbooks.views import contexts
 
 # Approval requests: called when a request is decided.

@@ -30,6 +30,7 @@ A, B, C = step("a"), step("b"), step("c")
         ({}, {"list": ["x"]}, {"list": ["y"]}, {"list": ["y", "x"]}),
         (["one", "two"], ["uno", "two"], ["one", "dos"], ["uno", "dos"]),
         (["one"], ["one", "two"], ["one", "two"], ["one", "two"]),
+        (["a"], ["a", "b"], ["a", {"text": "b", "role": "x"}], ["a", {"text": "b", "role": "x"}]),
         (["same", "same"], ["same", "mine"], ["theirs", "same"], None),
         (["Call Ann"], ["Call Bob"], [{"text": "Call Ann", "role": "x"}], [{"text": "Call Bob", "role": "x"}]),
         ([A, B, C], [step("a", x=1), B, C], [C, B, A], [C, B, step("a", x=1)]),
@@ -55,12 +56,16 @@ def test_different_changes_merge(base, ours, theirs, expected):
         ([A, B], [A], [A, step("b", x=1)]),
         (list("abc"), list("bac"), list("acb")),
         ({"all_of": ["x", "y"]}, {"all_of": ["x"]}, {"all_of": ["y"]}),
+        ({"any_of": ["x", "y"]}, {"any_of": ["x"]}, {"all_of": ["x", "y"]}),
     ],
 )
 def test_conflict_is_resolved_either_way(base, ours, theirs):
-    _, [conflict] = merge(base, ours, theirs, atomic_fields={"all_of"})
+    _, [conflict] = merge(base, ours, theirs, atomic_fields=[("all_of", "any_of")])
     for side, expected in [(Side.OURS, ours), (Side.THEIRS, theirs)]:
-        assert merge(base, ours, theirs, atomic_fields={"all_of"}, choices={conflict.key: side}) == (expected, [])
+        assert merge(base, ours, theirs, atomic_fields=[("all_of", "any_of")], choices={conflict.key: side}) == (
+            expected,
+            [],
+        )
 
 
 def test_edit_is_not_applied_to_a_replacement():

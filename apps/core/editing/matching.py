@@ -59,7 +59,8 @@ def match_items(old: Sequence[object], new: Sequence[object], history: ListHisto
     match_remaining(lambda i, j: names[i] not in removed_names and _score_similarity(old_parts[i], new_parts[j]))
     for i, item in enumerate(old):
         j = matches.get(i - 1, len(new)) + 1 if i else 0
-        if i not in matches and j < len(new) and j not in matches.values() and _can_replace(item, new[j], history):
+        is_open = i not in matches and names[i] not in removed_names and j < len(new) and j not in matches.values()
+        if is_open and _can_replace(item, new[j], history):
             matches[i] = j
     return matches
 
@@ -68,7 +69,7 @@ def _can_replace(old: object, new: object, history: ListHistory | None) -> bool:
     if isinstance(old, dict) and isinstance(new, dict):
         has_same_fields = old.keys() <= new.keys() or new.keys() <= old.keys()
         return history is None and has_same_fields and old.get(TYPE_FIELD) == new.get(TYPE_FIELD)
-    return True  # a wrong match of a text is harmless, because any two edits of it conflict
+    return True
 
 
 def _iter_parts(value: object, field: str = "") -> Iterator[tuple[str, str]]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
@@ -34,20 +34,20 @@ class Conflict:
 
     @property
     def key(self) -> str:
-        """Identifies the conflict in a form. It covers their value, so a choice cannot overwrite an unseen one."""
+        """Identifies the conflict in a form. A choice applies only to the two values that the user saw."""
         names = [part.name if isinstance(part, Item) else part for part in self.path]
-        return hashlib.sha256(json.dumps([names, self.theirs], sort_keys=True).encode()).hexdigest()[:16]
+        return hashlib.sha256(json.dumps([names, self.ours, self.theirs], sort_keys=True).encode()).hexdigest()[:16]
 
 
 @dataclass
 class Merger:
     """Merges values, and collects the `conflicts` for which `choices` has no side. Those keep their value.
 
-    Lists under `atomic_fields` are merged as one value, because a combination could mean what neither side wanted.
+    Each group of `atomic_fields` is merged as one value, because a combination could mean what neither side wanted.
     """
 
     choices: Mapping[str, Side] = field(default_factory=dict)
-    atomic_fields: Collection[str] = ()
+    atomic_fields: Sequence[Sequence[str]] = ()
     their_authors: Authors = field(default_factory=dict)
     conflicts: list[Conflict] = field(default_factory=list)
 
@@ -59,7 +59,7 @@ class Merger:
         types = {type(value) for value in (base, ours, theirs) if value is not None}
         if types == {dict}:
             return self._merge_mappings(base or {}, ours or {}, theirs or {}, path) or None
-        if types == {list} and not (path and path[-1] in self.atomic_fields):
+        if types == {list}:
             return self._merge_lists(base or [], ours or [], theirs or [], path) or None
         return self._resolve(Conflict(path, ours, theirs))
 
@@ -75,6 +75,14 @@ class Merger:
     def _merge_mappings(
         self, base: dict[str, Any], ours: dict[str, Any], theirs: dict[str, Any], path: Path
     ) -> dict[str, Any]:
+        for names in self.atomic_fields:
+            old, our_group, their_group = ({n: side[n] for n in names if n in side} for side in (base, ours, theirs))
+            if our_group not in (old, their_group) and their_group != old:
+                name = next(iter(their_group or old))
+                group = self._resolve(Conflict((*path, name), our_group or None, their_group or None)) or {}
+                base, ours, theirs = (
+                    {n: side[n] for n in side if n not in names} | group for side in (base, ours, theirs)
+                )
         merged = {
             name: self.merge(base.get(name), ours.get(name), theirs.get(name), (*path, name)) for name in theirs | ours
         }
@@ -95,9 +103,9 @@ class Merger:
             item_path = (*path, Item(get_item_name(item), their_matches.get(item_id)))
             items[item_id] = self._merge_item(item, our_items.get(item_id), their_items.get(item_id), item_path)
         items |= {item_id: item for item_id, item in their_items.items() if item_id >= len(base)}
-        items |= {
-            item_id: item for item_id, item in our_items.items() if item_id >= len(base) and item not in their_additions
-        }
+        for item_id, item in our_items.items():
+            if item_id >= len(base) and not any(_is_part_of(item, other) for other in their_additions):
+                items[item_id] = item
 
         our_order = [item_id for item_id in our_ids if item_id in their_items]
         their_order = [item_id for item_id in their_ids if item_id in our_items]
@@ -119,6 +127,13 @@ class Merger:
                 # A string is shorthand for an item that has only a text.
                 base, ours, theirs = (item if isinstance(item, dict) else {"text": item} for item in versions)
         return self.merge(base, ours, theirs, path)
+
+
+def _is_part_of(item: object, other: object) -> bool:
+    """Return True if `other` is `item`, perhaps with more fields, as when a save is repeated after another's edit."""
+    if not isinstance(other, dict):
+        return item == other
+    return item.items() <= other.items() if isinstance(item, dict) else item == other.get("text")
 
 
 def _identify(matches: Mapping[int, int], length: int, first_new_id: int) -> list[int]:

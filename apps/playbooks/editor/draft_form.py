@@ -14,7 +14,7 @@ from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import drafts
-from apps.playbooks.editor.edit_text import read_document
+from apps.playbooks.editor.edit_text import read_document, restore_comments
 from apps.playbooks.file_format.field_names import to_stored_path
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path
@@ -117,7 +117,7 @@ class DraftForm(MergingForm):
         """Ignore a mere change of notation, which would otherwise start a draft or withdraw its review."""
         content = self.apply()
         is_same = lifecycle.parse_content(content).definition == self.definition
-        return self.base_content if is_same else content
+        return self.base_content if is_same else restore_comments(content, self.base_content)
 
 
 class YamlForm(DraftForm):

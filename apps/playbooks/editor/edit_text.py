@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from io import StringIO
 from typing import Any
@@ -18,10 +19,15 @@ from apps.playbooks.editor.field_specs import EMPTY_VALUES
 from apps.playbooks.file_format.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.writer import emit, is_plain_scalar
 
 # The indentation of a block list's key, and how much further its first item is indented.
 LIST_START_RE = re.compile(r"^( *)\w+:(?: +#.*| *)\n(?: *(?:#.*)?\n)*\1( *)- ", re.MULTILINE)
+
+
+COMMENT_RE = re.compile(r"(?<!\S)#.*")  # also matches inside strings
+MAX_RESTORED_COMMENTS = 200
 
 
 @dataclass(frozen=True)
@@ -62,6 +68,33 @@ def _standardise_and_set_field(content: str, old_name: str, value: object) -> st
 def read_document(content: str) -> Any:
     """Return a playbook's YAML as plain values under the stored field names, which the editor's forms use."""
     return to_stored_names(reader.parse_yaml(content).to_python())
+
+
+def restore_comments(content: str, source: str, ignored: Collection[str] = ()) -> str:
+    """Return `content` with the comments of `source` that it lacks, each below the nearest line that is still there."""
+    source_lines = source.split("\n")
+    matches = ((index, COMMENT_RE.search(line)) for index, line in enumerate(source_lines))
+    missing = [
+        (index, match) for index, match in matches if match and match[0] not in content and match[0] not in ignored
+    ]
+    for index, match in missing[:MAX_RESTORED_COMMENTS]:
+        without_it = [*source_lines[:index], source_lines[index][: match.start()], *source_lines[index + 1 :]]
+        if not _has_same_values("\n".join(without_it), source):
+            continue  # it is part of a string
+        lines = content.removesuffix("\n").split("\n")
+        anchor = next((line for line in source_lines[index::-1] if lines.count(line) == 1 and line.strip()), None)
+        position = 0 if anchor is None else lines.index(anchor) + 1
+        indent = " " * (len(source_lines[index]) - len(source_lines[index].lstrip()))
+        in_place = "\n".join([*lines[:position], indent + match[0], *lines[position:], ""])
+        content = in_place if _has_same_values(in_place, content) else f"{match[0]}\n{content}"
+    return content
+
+
+def _has_same_values(text: str, valid_text: str) -> bool:
+    try:
+        return bool(read_document(text) == read_document(valid_text))
+    except InvalidPlaybookError:
+        return False
 
 
 def find_field_ranges(content: str) -> dict[str, LineRange] | None:
@@ -187,7 +220,8 @@ def to_yaml_value(value: object) -> object:
 
 def _merge_list(old: CommentedSeq, new: list[object]) -> CommentedSeq:
     """Return `new` as a YAML sequence that keeps the comments and style of the corresponding entries in `old`."""
-    old_index_by_new = {new_index: old_index for old_index, new_index in match_items(old, new).items()}
+    old_values = json.loads(json.dumps(old, default=str, skipkeys=True))  # ruamel.yaml has dates, and numbers as keys
+    old_index_by_new = {new_index: old_index for old_index, new_index in match_items(old_values, new).items()}
     merged = CommentedSeq()
     for new_index, value in enumerate(new):
         old_index = old_index_by_new.get(new_index)

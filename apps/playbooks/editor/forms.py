@@ -31,6 +31,7 @@ class PublicationForm(forms.Form):
         help_text="Describe what changed and why.",
     )
     edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
+    content_hash = forms.CharField(required=False, widget=forms.HiddenInput)
     reason = JustificationField()  # applies to all new warnings; the page shows it if there is only one
 
     def __init__(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
@@ -14,7 +13,7 @@ from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError
 from apps.playbooks.definition.conditions import Condition, parse_condition
 from apps.playbooks.definition.labels import get_choice_label, get_label
-from apps.playbooks.editor.edit_text import read_document, set_fields
+from apps.playbooks.editor.edit_text import COMMENT_RE, read_document, restore_comments, set_fields
 from apps.playbooks.editor.field_specs import ROLE_LIST_FIELDS
 from apps.playbooks.editor.step_order import set_steps
 from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
@@ -22,9 +21,8 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 
 # Two removed approvers could add up to no approval, and two added conditions to a step that never runs.
-ATOMIC_FIELDS = frozenset({"all_of", "any_of", "reviewers", "only_if", "services", "organisations"})
+ATOMIC_FIELDS = (("all_of", "any_of", "needed"), ("reviewers",), ("only_if",), ("services",), ("organisations",))
 UNLABELLED_FIELDS = frozenset({"with", "check", "items"})  # the editor shows only their parts
-COMMENT_RE = re.compile(r"(?<!\S)# .*")
 
 
 def merge_yaml(
@@ -57,12 +55,13 @@ def _merge_lines(base: str, ours: str, theirs: str, document: object) -> str:
 
 
 def _write_document(base: str, ours: str, theirs: str, document: dict[str, object]) -> str:
-    """Write `document` into their YAML. Comments that only our side has are appended, because their place is lost."""
-    fields = dict.fromkeys(read_document(theirs)) | document
+    """Write `document` into their YAML, or into ours if we changed comments, and add the other side's new comments."""
+    base_comments = set(COMMENT_RE.findall(base))
+    target, other = (theirs, ours) if set(COMMENT_RE.findall(ours)) == base_comments else (ours, theirs)
+    fields = dict.fromkeys(read_document(target)) | document
     steps = fields.pop("steps")
-    content = set_steps(set_fields(theirs, fields), steps if isinstance(steps, list) else [])
-    comments = [comment for comment in COMMENT_RE.findall(ours) if comment not in base and comment not in content]
-    return "\n".join([content.rstrip("\n"), *comments, ""]) if comments else content
+    content = set_steps(set_fields(target, fields), steps if isinstance(steps, list) else [])
+    return restore_comments(content, other, ignored=base_comments)
 
 
 def describe_conflicts(conflicts: Sequence[Conflict], viewer: Person) -> list[ConflictRow]:
@@ -98,6 +97,8 @@ def _describe_path(conflict: Conflict) -> str:
 
 def _format_value(value: object, field: str, role_names: Mapping[str, str]) -> str:
     """Put a value of the YAML into words. `field` is the name of the field that holds it."""
+    if isinstance(value, dict) and list(value) == [field]:  # a group of `ATOMIC_FIELDS`
+        value = value[field]
     if isinstance(value, dict):
         texts = {name: _format_value(child, name, role_names) for name, child in value.items() if name != "id"}
         return "\n".join(

@@ -24,6 +24,7 @@ from apps.playbooks.editor.form_fields import build_field, with_current_values
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path, join_path
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
 APPROVAL_MODES = {
     "all": "One user from each role",
@@ -215,6 +216,8 @@ class DynamicForm(DraftForm):
             default_name = f"input_{len(inputs) + 1}"
             name = str(self.cleaned_data.get(f"{row.name}-name") or default_name)
             value = self._get_node_value(row, f"{path}.{name}") or {}
+            if name in inputs:
+                raise InvalidPlaybookError([Problem("Another input has this slug.", f"{path}.{name}.name")])
             inputs[name] = row_to_input(value)
         return inputs or None
 
@@ -223,19 +226,25 @@ class DynamicForm(DraftForm):
         filled_rows = [row for row in node.rows if row.is_filled]
         values: list[dict[str, object]] = []
         for row in filled_rows:
-            playbook_index = len(values)  # rows that are left out take no index
-            value = self._get_node_value(row, f"{path}[{playbook_index}]")
-            if value and node.spec.name == CHECKLIST_ITEMS:  # without JavaScript, one field can hold several items
+            row_path = join_path(path, len(values))  # rows that are left out take no index
+            value = self._get_node_value(row, row_path)
+            if value and node.spec.name == CHECKLIST_ITEMS and value["text"].strip() not in self._list_item_texts():
+                # Without JavaScript, one field can hold several new items.
                 first_line, *other_lines = filter(None, map(str.strip, value["text"].splitlines()))
                 values.append(value | {"text": first_line})
                 values.extend({"text": line} for line in other_lines)
             elif value and node.spec.name == "checklists":
-                if "items" in value:  # a checklist is saved once it has an item
-                    values.append({"title": get_choice_label(value.get("when", "after")), **value})
+                if "items" not in value:
+                    raise InvalidPlaybookError([Problem("Add an item, or remove this checklist.", row_path)])
+                values.append({"title": get_choice_label(value.get("when", "after")), **value})
             elif value:
                 values.append(value)
         # A row with only its shorthand key is written as a bare value: {"text": "Call Ann"} becomes "Call Ann".
         return [row[node.spec.short] if list(row) == [node.spec.short] else row for row in values] or None
+
+    def _list_item_texts(self) -> set[str]:
+        checklists = [*self.definition.checklists, *self.definition.verification]
+        return {item.text.strip() for checklist in checklists for item in checklist.items}
 
     def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
         """Convert the form's approval mode, roles and options back to an approval rule."""

@@ -34,7 +34,7 @@ def revision_detail(request: Request, slug: str, number: int) -> HttpResponse:
     # The comment doubles as the justification for lint warnings. If there are any, the author must write it.
     if needs_comment and not form.open_findings:
         comment = publishing.suggest_change_description(revision)
-    form.initial = {"edits": revision.edits, "comment": comment}  # `edits` is the optimistic locking counter
+    form.initial = {"edits": revision.edits, "content_hash": revision.content_hash, "comment": comment}
     return _render_revision(request, revision, form)
 
 
@@ -52,14 +52,16 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
             by=request.person,
             comment=form.cleaned_data["comment"],
             edits=form.cleaned_data["edits"],  # the draft's edit count when the form was loaded
+            seen_hash=form.cleaned_data["content_hash"],
             justifications=form.get_reasons(),
         )
     except ApplicationError as error:
         is_published_or_in_review = error.code in ("already_published", "already_asked")
         if error.status in (403, 404) or is_published_or_in_review:
             raise
-        # The error page shows the current draft, so update the edit count to let a resubmission publish it.
-        form = _build_publication_form(revision, {**request.POST.dict(), "edits": revision.edits})
+        # The error page shows the current draft, so update the locks to let a resubmission publish it.
+        locks = {"edits": revision.edits, "content_hash": revision.content_hash}
+        form = _build_publication_form(revision, request.POST.dict() | locks)
         return _render_revision(request, revision, form, error, status=error.status)
     outcome = f"Revision {published.number} of {revision.playbook.name} is"
     if published.state != "published":

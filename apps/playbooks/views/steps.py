@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import wraps
 
 from django.http import HttpResponse
 from django.shortcuts import redirect
@@ -23,6 +24,17 @@ from apps.playbooks.views.playbooks import get_editable_playbook
 REMOVED_STEP_KEY = "removed_step"  # in the session, so that the next page can offer to undo
 
 
+def _flash_errors(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+    @wraps(view)
+    def wrapper(request: Request, slug: str, **kwargs: int) -> HttpResponse:
+        try:
+            return view(request, slug, **kwargs)
+        except ApplicationError as error:
+            return redirect_with_error(request, slug, error)
+
+    return wrapper
+
+
 @require_http_methods(["GET", "POST"])
 def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
     form = StepForm(get_editable_playbook(request, slug), position, request.POST or None)
@@ -31,6 +43,7 @@ def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
 
 
 @require_POST
+@_flash_errors
 def add_step(request: Request, slug: str) -> HttpResponse:
     """Save the open step, then append a step to the draft as it is now, and open that one."""
     playbook = get_editable_playbook(request, slug)
@@ -42,6 +55,7 @@ def add_step(request: Request, slug: str) -> HttpResponse:
 
 
 @require_POST
+@_flash_errors
 def move_step(request: Request, slug: str, position: int) -> HttpResponse:
     """Move a step up, down or to a position, and return the focus to the button that was pressed."""
     destination = request.POST.get("destination") or request.GET.get("destination", "")
@@ -50,11 +64,13 @@ def move_step(request: Request, slug: str, position: int) -> HttpResponse:
 
 
 @require_POST
+@_flash_errors
 def duplicate_step(request: Request, slug: str, position: int) -> HttpResponse:
     return _change_shown_steps(request, slug, lambda content: step_actions.duplicate(content, position))
 
 
 @require_POST
+@_flash_errors
 def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
     removed: dict[str, object] = {"playbook": slug, "at": position}
 
@@ -65,20 +81,24 @@ def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
         return change
 
     response = _change_shown_steps(request, slug, remove, skips_invalid_input=True)
-    if response.status_code == 302 and "lines" in removed:
+    if response.status_code == 302:
         request.session[REMOVED_STEP_KEY] = removed
     return response
 
 
 @require_POST
+@_flash_errors
 def restore_step(request: Request, slug: str) -> HttpResponse:
     """Restore the most recently removed step."""
     playbook = get_editable_playbook(request, slug)
     removed = request.session.get(REMOVED_STEP_KEY) or {}
     if removed.get("playbook") != slug:
-        return redirect_with_error(request, slug, ApplicationError("There is no recently removed step to restore."))
+        raise ApplicationError("There is no recently removed step to restore.")
+    response = _change_draft(
+        request, playbook, lambda text: step_actions.restore(text, removed["at"], removed["lines"])
+    )
     del request.session[REMOVED_STEP_KEY]
-    return _change_draft(request, playbook, lambda text: step_actions.restore(text, removed["at"], removed["lines"]))
+    return response
 
 
 def _get_open_step(request: Request, playbook: Playbook) -> StepForm | None:
@@ -114,12 +134,9 @@ def _change_draft(
     query: str = "",
     uses_posted_base: bool = False,
 ) -> HttpResponse:
-    try:
-        base = read_base(playbook, request.POST if uses_posted_base else None)
-        content, position = action(base)
-        saved = drafts.save(playbook, by=request.person, base=base, content=content)
-    except ApplicationError as error:
-        return redirect_with_error(request, playbook.slug, error)
+    base = read_base(playbook, request.POST if uses_posted_base else None)
+    content, position = action(base)
+    saved = drafts.save(playbook, by=request.person, base=base, content=content)
     return redirect(step_actions.get_step_url(playbook.slug, content, position, saved) + query)
 
 

@@ -17,7 +17,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.sign_in import first_administrator
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import people
-from apps.playbooks.editor import legacy_autosaves
+from apps.playbooks import legacy_autosaves
 from apps.playbooks.shipped import publish_applicable
 from apps.rollbacks.engine import known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys

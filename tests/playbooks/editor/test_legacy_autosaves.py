@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.accounts.people.erasure import erase
 from apps.playbooks import library, lifecycle, review
 from apps.playbooks.editor import drafts
-from apps.playbooks.editor.legacy_autosaves import migrate_all
+from apps.playbooks.legacy_autosaves import migrate_all
 from apps.playbooks.models import GitSource, Playbook, Revision
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
