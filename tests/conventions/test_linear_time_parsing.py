@@ -27,6 +27,7 @@ FRAGMENTS = (
     "'", "\\", ": ", "a:\n  ", "/*", "$$", "$a$ ", "-- ", "a@", "@a.", "&a ", "*a ", "é", "âœ", "\x1b[", "a, ", "a; ",
 )  # fmt: skip
 SAMPLE_SIZE = 5
+CONFIRMATIONS = 9
 
 
 def test_regexes_run_in_linear_time() -> None:
@@ -55,6 +56,8 @@ def test_superlinear_growth_is_detected() -> None:
         == "40 times as long for ten times the text"
     )
     assert _describe_slowdown(lambda length: length / 1e3, PROSE, SHORT_LENGTH) == ""
+    noisy_timings = iter([0.001, 0.001, 0.013, 0.0003, 0.004, 0.001, 0.004])
+    assert _describe_slowdown(lambda length: next(noisy_timings), "a", SHORT_LENGTH) == ""
     # A really quadratic pattern must be slow enough not to be dismissed as negligible.
     assert _measure_cpu_seconds(Reader("bad", re.compile(r"\w+@").search), "a", SHORT_LENGTH) > NEGLIGIBLE_SECONDS
 
@@ -76,22 +79,29 @@ def _find_slow_readers(
 
 
 def _describe_slowdown(measure: Callable[[int], float], fragment: str, length: int) -> str:
-    """Describe an excessive slowdown on longer input, or return "". Re-measures before reporting."""
-    baseline = measure(length)
-    if baseline < NEGLIGIBLE_SECONDS:
+    """Describe an excessive slowdown on longer input, or return ""."""
+    if measure(length) < NEGLIGIBLE_SECONDS:
         return ""
-    if measure(4 * length) > MAX_SLOWDOWN_4X * baseline:  # 10x the input could take minutes
-        baseline, time_4x = (min(measure(factor * length) for _ in range(3)) for factor in (1, 4))
-        if time_4x > MAX_SLOWDOWN_4X * baseline:
-            return f"{time_4x / baseline:.0f} times as long for four times the text"
-    if fragment != PROSE or measure(10 * length) < MAX_SLOWDOWN_10X * baseline:
-        return ""
-    baseline, time_10x = (min(measure(factor * length) for _ in range(3)) for factor in (1, 10))
-    return (
-        f"{time_10x / baseline:.0f} times as long for ten times the text"
-        if time_10x > MAX_SLOWDOWN_10X * baseline
-        else ""
-    )
+    # Four times the input comes first, because ten times could take minutes.
+    if slowdown := _confirm_slowdown(measure, length, 4, MAX_SLOWDOWN_4X):
+        return f"{slowdown:.0f} times as long for four times the text"
+    if fragment == PROSE and (slowdown := _confirm_slowdown(measure, length, 10, MAX_SLOWDOWN_10X)):
+        return f"{slowdown:.0f} times as long for ten times the text"
+    return ""
+
+
+def _confirm_slowdown(measure: Callable[[int], float], length: int, factor: int, limit: int) -> float:
+    """Return the smallest slowdown if every pair of measurements exceeds `limit`, or else 0.
+
+    Pairs are measured back to back. Comparing the best of each length would let one lucky short run fail the test.
+    """
+    slowdowns = []
+    for _ in range(CONFIRMATIONS):
+        short, long = measure(length), measure(factor * length)
+        if not short or long <= limit * short:
+            return 0
+        slowdowns.append(long / short)
+    return min(slowdowns)
 
 
 def _measure_cpu_seconds(reader: Reader, fragment: str, length: int) -> float:
