@@ -26,11 +26,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path, join_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
-APPROVAL_MODES = {
-    "all": "One user from each role",
-    "any": "Users from any of these roles",
-    "nobody": "No approval required",
-}
+APPROVAL_MODES = {"all": "One user from each role", "any": "Users from any of these roles"}
 ALWAYS_SET_KINDS = frozenset({"choice", "yes_no", "choices"})  # these have a value even when untouched
 CHECKLIST_ITEMS = "items"  # edited as a plain list that always ends with a blank line
 
@@ -104,9 +100,10 @@ class DynamicForm(DraftForm):
         """Add fields for `specs` and return their layout. An unbound form takes its initial data from `values`."""
         return [self._build_node(spec, values.get(spec.name), spec.name) for spec in specs]
 
-    def get_default_rule_label(self, spec: FieldSpec) -> str:
-        """Return the label for leaving an approval rule unset."""
-        return "Same as the default rule" if spec.name in SEVERITIES else "One incident commander or technical lead"
+    def list_approval_modes(self, spec: FieldSpec) -> dict[str, str]:
+        """Return the labels of a rule's modes. The empty mode leaves the rule unset."""
+        default = "Same as the default rule" if spec.name in SEVERITIES else "One incident commander or technical lead"
+        return {"": default, **APPROVAL_MODES, "nobody": "No approval required"}
 
     def clean(self) -> dict[str, Any]:
         """Require roles if approval is required, because an empty list would mean that no approval is needed."""
@@ -119,7 +116,7 @@ class DynamicForm(DraftForm):
         for prefix in self.rule_prefixes:
             requires_approval = cleaned_data.get(f"{prefix}-who") in ("all", "any")
             if requires_approval and cleaned_data.get(f"{prefix}-voters") == []:
-                self.add_error(f"{prefix}-voters", "Select at least one role, or choose “No approval required”.")
+                self.add_error(f"{prefix}-voters", "Select at least one role, or change the required approvers.")
         return cleaned_data
 
     def read_fields(self, layout: Iterable[LayoutNode], path: str = "") -> dict[str, object]:
@@ -150,7 +147,7 @@ class DynamicForm(DraftForm):
         self.fields[f"{name}-who"] = forms.ChoiceField(
             label="Required approvers",
             required=False,
-            choices=[("", self.get_default_rule_label(spec)), *APPROVAL_MODES.items()],
+            choices=list(self.list_approval_modes(spec).items()),
             initial=_get_approval_mode(rule),
         )
         self.fields[f"{name}-voters"] = forms.MultipleChoiceField(
@@ -284,7 +281,7 @@ class SectionForm(DynamicForm):
 
 
 def _get_approval_mode(rule: Mapping[str, object]) -> str:
-    """Return the rule's key in `APPROVAL_MODES`, or "" if it names no approvers."""
+    """Return the rule's mode, or "" if it names no approvers."""
     if rule.get("any_of"):
         return "any"
     if "all_of" not in rule:

@@ -77,3 +77,9 @@ def test_refused_removal_offers_no_restore(rae, kim):
     page.fill({"name": ""}).press(f"{DRAFT_URL}steps/2/removal/")
     assert "Changed while you were editing" in page.text
     assert "Restore step" not in page.text
+
+
+def test_checklist_item_follows_its_renamed_step(rae):
+    assert open_page(rae, CHECKLISTS).type({"checklists-0-items-0-proven_by": "Check the site"}) == 200
+    assert open_page(rae, "steps/3/").type({"name": "Check the home page"}) == 200
+    assert read_draft().checklists[0].items[0].proven_by == "Check the home page"
