@@ -88,6 +88,7 @@ class MonitorResponse(ResponseSchema):
     warning: str = Field(description="Set if its playbook is retired or deleted, or a user it needs has lost access")
     is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
     verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")
+    awaits_pre_approval: bool = Field(description="Whether the pending pre-approval is the only verification blocker")
     triggers: list[MonitorTrigger]
     pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
 
@@ -106,6 +107,7 @@ class MonitorResponse(ResponseSchema):
             warning=summary.warning,
             is_monitoring=summary.is_monitoring,
             verification_blocker=summary.verification_blocker,
+            awaits_pre_approval=summary.awaits_pre_approval,
             triggers=[MonitorTrigger.from_summary(trigger) for trigger in summary.triggers],
             pre_approval=MonitorPreApproval.from_summary(summary),
         )

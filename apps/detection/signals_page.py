@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from uuid import UUID
 
 from django.db.models import QuerySet
@@ -19,6 +20,7 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
+from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
 from apps.detection.watches import get_verification_blocker, list_triggers
@@ -74,6 +76,7 @@ class WatchSummary:
     warning: str
     is_suspended: bool  # armed, but unable to start a rollback
     verification_blocker: str  # why a failed verification starts no rollback, or ""
+    awaits_pre_approval: bool  # granting the pending request would clear `verification_blocker`
 
     @property
     def pk(self) -> UUID:
@@ -88,7 +91,12 @@ class WatchSummary:
     @property
     def is_monitoring(self) -> bool:
         """Whether a trigger or a failed verification could propose a rollback now."""
-        return not self.verification_blocker or any(trigger.mode != OFF for trigger in self.triggers)
+        return not self.verification_blocker or self.has_active_trigger
+
+    @cached_property
+    def has_active_trigger(self) -> bool:
+        """Whether a trigger is enabled and its metric can be read."""
+        return any(row.mode != OFF and is_readable(self.watch.environment, row.trigger) for row in self.triggers)
 
 
 def get_visible_watches(person: Principal) -> QuerySet[Watch]:
@@ -158,6 +166,9 @@ def _build_summary(
         # The playbook is usable, but the monitoring settings or a participant's permissions may have changed.
         start_blocker = _get_pre_approval_warning(watch, pre_approval, ineligible_approvers)
     verification_blocker = get_verification_blocker(get_definition(published), watch.environment) if published else ""
+    if pre_approval and state == "asked":
+        verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
+    awaits_pre_approval = state == "asked" and not verification_blocker
     if pre_approval and is_pre_approved and may(pre_approval.approval_request.requester, PROPOSE, watch.environment):
         verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
     else:
@@ -170,6 +181,7 @@ def _build_summary(
         state=state,
         is_suspended=is_pre_approved and bool(start_blocker),
         verification_blocker=verification_blocker,
+        awaits_pre_approval=awaits_pre_approval,
         warning=" ".join(warning for warning in warnings if warning),
         approver_names=format_approver_names(pre_approval.approval_request) if pre_approval else "",
         ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",

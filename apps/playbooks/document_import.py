@@ -29,6 +29,7 @@ from apps.playbooks.documents.passwords import redact_document
 from apps.playbooks.documents.roles import ROLES_BY_CATEGORY, STEP_ROLES, Role
 from apps.playbooks.documents.source import UnreadableDocumentError, decode_source, read_source
 from apps.playbooks.models import Document
+from apps.playbooks.publication import UNCHECKED_IMPORT
 
 SERVICE_QUESTION = "Which service is this document for? Decision rules are imported only for a service."
 NO_DRAFT_MESSAGE = (
@@ -87,6 +88,10 @@ def choose(document: Document, *, by: Person, changes: ChoiceChanges) -> Documen
         )
 
     questions = list_questions(document, outline, by)
+    if "unconfirmed" not in document.import_report:  # imported by a version that did not ask
+        records = document.import_report["drafts"]
+        unchecked = {record["slug"]: UNCHECKED_IMPORT for record in records.values()}
+        document.import_report["unconfirmed"] = unchecked | _find_unconfirmed(questions, records)
     choices = _apply_changes(load_choices(document), changes, outline, questions)
     try:
         imported = import_source(decode_source(bytes(document.original)), choices)
@@ -318,6 +323,19 @@ def _build_error(message: str, field_name: str) -> InvalidInputError:
     return InvalidInputError(f"{message} Nothing was changed.", field=field_name)
 
 
+def _find_unconfirmed(
+    questions: Collection[ImportQuestion], records: document_drafts.DraftRecords
+) -> dict[str, dict[str, str]]:
+    """Return the open question about joined sections, by draft slug."""
+    return {
+        record["slug"]: {"id": question.id, "text": question.text}
+        for question in questions
+        if question.kind is QuestionKind.JOINED_SECTIONS and question.answer is None
+        for first_line, record in records.items()
+        if int(first_line) in question.draft_keys
+    }
+
+
 def _save(document: Document, choices: Choices, imported: ImportResult, *, by: Person) -> None:
     """Rebuild the draft playbooks, and store the author's choices and a report of how each source line was imported."""
     drafts_by_line = document_drafts.sync_drafts(document, imported, by=by)  # by first line number, as a string
@@ -344,8 +362,6 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
     for question in questions:
         draft_slugs = [drafts_by_line[str(first_line)]["slug"] for first_line in question.draft_keys]
         question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
-        if question.kind is QuestionKind.JOINED_SECTIONS and question.answer is None:
-            unconfirmed = {slug: {"id": question.id, "text": question.text} for slug in draft_slugs} | unconfirmed
     line_reports = []
     for entry in imported.entries:
         draft_slug = stored_slug_by_proposed.get(entry.draft, "")
@@ -355,6 +371,6 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
         "left_out": list(imported.omissions),
         "drafts": drafts_by_line,
         "questions": question_reports,
-        "unconfirmed": unconfirmed,  # the open question about joined sections, by draft slug
+        "unconfirmed": _find_unconfirmed(questions, drafts_by_line) | unconfirmed,
     }
     document.save(update_fields=["import_report", "corrections", "choices"])

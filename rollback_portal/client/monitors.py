@@ -24,8 +24,10 @@ def create(portal: PortalClient, args: Namespace) -> Any:
 
 
 def format_request(monitor: dict[str, Any]) -> str:
-    causes = "; ".join(["a release fails verification", *(trigger["text"] for trigger in monitor["triggers"])])
+    blocker = "" if monitor["awaits_pre_approval"] else monitor["verification_blocker"]
+    causes = ([] if blocker else ["a release fails verification"]) + [row["text"] for row in monitor["triggers"]]
+    note = f"A failed verification does not start it. {blocker} " if blocker else ""
     return sanitise(
         f"Pre-approval requested for {monitor['playbook']} in {monitor['service']} {monitor['environment']}. "
-        f"Triggers: {causes}. Approvers: {format_command('portal approve')}."
+        f"Triggers: {'; '.join(causes) or 'none'}. {note}Approvers: {format_command('portal approve')}."
     )

@@ -124,7 +124,16 @@ def test_unreadable_trigger_does_not_prevent_a_pre_approval(owner, environment, 
     with pytest.raises(InvalidInputError):
         watches.start(playbook, environment, by=owner, severity="P1")
     watches.start(playbook, environment, by=owner, severity="P1", terms=TERMS)
-    assert summarise(owner).state == "asked"
+    assert (summarise(owner).state, summarise(owner).is_monitoring) == ("asked", False)
+
+
+@pytest.mark.parametrize("public_url", ["https://shop.example", ""])
+def test_cli_promises_verification_only_where_releases_are_verified(owner, playbook, approver, run_cli, public_url):
+    add_trigger(playbook, REPORTS_TRIGGER)
+    Environment.objects.update(public_url=public_url)
+    output = run_cli(owner, "auto-rollback")[1]
+    assert ("a release fails verification" in output) is bool(public_url)
+    assert ("Releases are not verified." in output) is not bool(public_url)
 
 
 @pytest.mark.parametrize(

@@ -154,3 +154,37 @@ def test_list_survives_being_written_as_yaml():
     conditions = ["incident.severity in [P0, P1]", 'not method in [reset, "a, b"]']
     definition = parse(change_step(PLAYBOOK % "[release.flags]", 1, only_if=conditions))
     assert [str(condition) for condition in parse(to_yaml(definition)).steps[0].only_if] == conditions
+
+
+@pytest.mark.parametrize(
+    ("text", "level", "advice"),
+    [
+        ("ticket is not reset", "warning", "“not ticket is reset”"),
+        ("incident.severity is not P3", "error", "“not incident.severity is P3”"),
+        ("incident.severity is any of P0, P1", "error", "“incident.severity in [P0, P1]”"),
+        ("incident.severity is none of P0, P1", "error", "“not incident.severity in [P0, P1]”"),
+        ("incident.severity is not in [P0]", "error", "“not incident.severity in [P0]”"),
+        ("not incident.severity in [P2, p3]", "warning", "P0, P1, P2, P3"),
+        ("not notify is true", "warning", "yes, no"),
+    ],
+)
+def test_mistaken_value_is_reported_with_the_correction(text, level, advice):
+    [finding] = check_conditions_satisfiable(parse(PLAYBOOK % json.dumps(text)), get_installed_catalogue())
+    assert finding.level == level
+    assert advice in finding.advice
+
+
+@pytest.mark.parametrize(
+    ("text", "description"),
+    [
+        ("ticket is not reset", "“ticket” is “not reset”"),
+        ("not incident.severity in ['P2', 'P3']", "the incident severity is none of P2, P3"),
+        ("ticket in ['a, b', it's, \"'c'\"]", "“ticket” is any of “a, b”, it's, 'c'"),
+        ("not inputs.notify", "“notify” is not yes"),
+        ("not inputs.ticket", "“ticket” is not set"),
+    ],
+)
+def test_parsed_condition_is_described_unambiguously(text, description):
+    [condition] = parse(PLAYBOOK % json.dumps(text)).steps[0].only_if
+    assert condition.describe() == description
+    assert parse_condition(str(condition), {"ticket", "notify"}) == condition

@@ -181,3 +181,17 @@ def test_first_draft_shows_its_risks(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK + RESTORE)
     html = browser_for(rae).get("/playbooks/portal-release-rollback/revisions/1/").content.decode()
     assert "Instructions: Restore the backup." in html[html.index("Risk: Irreversible step") :]
+
+
+@pytest.mark.parametrize(("when", "risk"), [("before", Risk.SAFEGUARD), ("after", None)])
+def test_removing_from_a_checklist_is_risky_only_before_the_run(when, risk):
+    old = f"{MINIMAL_PLAYBOOK}checklists: [{{title: First, when: {when}, items: [Back up, Breathe]}}]\n"
+    for new in (MINIMAL_PLAYBOOK, old.replace("Back up, ", ""), old.replace(f"when: {when}", "when: during")):
+        assert [change.risk for change in list_changes(old, new)] == [risk]
+
+
+@pytest.mark.parametrize(("role", "is_risky"), [("cto", False), ("stakeholder", True)])
+def test_first_revision_is_compared_with_any_approver(role, is_risky):
+    definition = parse(f"version: 1\nslug: a\nname: A\napprovals: {{any_of: [{role}]}}\nsteps:\n{RESTORE}")
+    changes = diff_playbooks(None, definition).list_changes({}, approver_roles=["cto"])
+    assert (Risk.APPROVALS in [change.risk for change in changes]) is is_risky

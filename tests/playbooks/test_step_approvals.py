@@ -9,6 +9,7 @@ from apps.playbooks.definition.playbook import ActionStep, Approvals, GateStep
 from apps.playbooks.definition.weaker_approvals import find_weakening
 from apps.playbooks.editor import step_order
 from apps.playbooks.file_format.difference import diff_playbooks
+from apps.playbooks.file_format.difference_risks import ChangeRisk
 from apps.playbooks.file_format.parser import parse, parse_json_text
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.file_format.writer import content_hash, to_canonical_bytes, to_yaml
@@ -149,3 +150,53 @@ steps:
 )
 def test_gate_that_guards_less_is_a_weakening(content, is_weaker):
     assert bool(find_weakening(parse(content), parse(GUARDED), ["cto"])) is is_weaker
+
+
+GATE = "{name: Gate, approvals: {all_of: [cto]}%s}"
+RESTORE = "{name: Restore, manual: Restore the backup%s, risk: destructive}"
+DELETE = "{name: Delete %s, use: cache.delete_prefix, with: {prefix: %s}}"
+TMP, SESSIONS, PAGES = (DELETE % (prefix, prefix) for prefix in ("tmp", "sessions", "pages"))
+
+
+def build_playbook(*steps):
+    return parse(f"{{version: 1, slug: a, name: A, inputs: {{m: {{}}}}, steps: [{', '.join(steps)}]}}")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_weaker"),
+    [
+        ([GATE % "", RESTORE % ""], [RESTORE % ".", GATE % ""], True),
+        ([TMP, GATE % "", SESSIONS], [SESSIONS, GATE % "", TMP], True),
+        ([TMP, GATE % "", SESSIONS], [PAGES, GATE % "", SESSIONS], False),
+        ([GATE % "", SESSIONS], [TMP, GATE % "", SESSIONS], False),
+        ([TMP, GATE % "", SESSIONS], [TMP, GATE % "", PAGES], False),
+        ([RESTORE % ", approvals: {all_of: [cto]}"], [RESTORE % "", GATE % ""], True),
+    ],
+)
+def test_work_is_compared_with_its_parameters(old, new, is_weaker):
+    assert bool(find_weakening(build_playbook(*new), build_playbook(*old), ["cto"])) is is_weaker
+
+
+@pytest.mark.parametrize("body", ["", ", use: chat.post, with: {text: Hi}", ", manual: Confirm.", ", check: {path: /}"])
+def test_approval_on_step_without_effect_is_a_gate(body):
+    old = build_playbook(GATE % body, RESTORE % "")
+    for steps in ([RESTORE % "", GATE % body], [GATE % f"{body}, only_if: release.flags", RESTORE % ""]):
+        assert find_weakening(build_playbook(*steps), old, ["cto"])
+        assert [change.risk for change in diff_playbooks(old, build_playbook(*steps)).list_changes({})] == [
+            ChangeRisk.APPROVALS
+        ]
+
+
+@pytest.mark.parametrize(
+    ("narrow", "wide"),
+    [
+        ("incident.severity is P0", "incident.severity in [P0, P1]"),
+        ("not incident.severity in [P1, P2, P3]", "incident.severity in [P0, P1]"),
+        ("m is a", "inputs.m"),
+        ("m is a", "not m is b"),
+    ],
+)
+def test_only_narrowing_a_gate_is_a_weakening(narrow, wide):
+    narrow, wide = (build_playbook(GATE % f', only_if: "{text}"', RESTORE % "") for text in (narrow, wide))
+    assert find_weakening(narrow, wide, ["cto"])
+    assert not find_weakening(wide, narrow, ["cto"])

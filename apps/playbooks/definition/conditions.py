@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 FACT_DESCRIPTIONS: Mapping[str, str] = {
     "release.flags": "the release enabled feature flags",
@@ -35,8 +35,9 @@ STANDARD_FACT_NAMES: Mapping[str, str] = {"releases.by_hand": "releases.manual_p
 CONNECTED_PREFIX = "connected."  # true if the environment has a connection of that role
 COMPARISON_FACTS = frozenset({"incident.severity"})  # must be compared with a value
 VALUE_RE = re.compile(r"\S(?:[^\n]{0,98}\S)?")
-BARE_ITEM_RE = re.compile(r'[^\s,"\[\]]+(?: +[^\s,"\[\]]+)*')
-ITEM_RE = re.compile(rf'{BARE_ITEM_RE.pattern}|"(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u00[0-9a-fA-F]{{2}})+"')  # or JSON
+BARE_ITEM_RE = re.compile(r'(?!\')[^\s,"\[\]]+(?: +[^\s,"\[\]]+)*')
+JSON_ITEM_RE = re.compile(r'"(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u00[0-9a-fA-F]{2})+"')
+ITEM_RE = re.compile(rf"{BARE_ITEM_RE.pattern}|{JSON_ITEM_RE.pattern}|'[^'\x00-\x1f]+'")
 CONDITION_RE = re.compile(
     r"(?P<negated>not )?(?P<fact>[a-z][a-z0-9_.]{0,60})"
     rf"(?: is (?P<value>{VALUE_RE.pattern})"
@@ -52,6 +53,9 @@ class Condition:
     value: str = ""
     negated: bool = False
     any_of: tuple[str, ...] = ()  # set instead of `value` by `in [...]`
+    # The parser copies these from the input's declaration. They affect only the description.
+    input_title: str = field(default="", compare=False)
+    is_yes_no: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         """Return the condition in playbook syntax, with the fact's stored name."""
@@ -82,18 +86,26 @@ class Condition:
             is_true = bool(actual) and str(actual).lower() != "no"
         return not is_true if self.negated else is_true
 
-    def describe(self, input_title: str = "") -> str:
+    def describe(self) -> str:
         """Return the condition as a clause, such as "the release ran a migration"."""
-        name = f"“{input_title or self.fact.removeprefix('inputs.')}”"
+        name = f"“{self.input_title or self.fact.removeprefix('inputs.')}”"
         subject = FACT_DESCRIPTIONS.get(self.fact, name)
+        # Unquoted, the value "not reset" would read as a negation.
+        values = ", ".join(f"“{value}”" if re.search(r"[\s,]", value) else value for value in self.values)
         if self.any_of:
-            items = ", ".join(f"“{item}”" if "," in item else item for item in self.any_of)
-            return f"{subject} is {'none' if self.negated else 'any'} of {items}"
+            return f"{subject} is {'none' if self.negated else 'any'} of {values}"
         if self.value:
-            return f"{subject} {'is not' if self.negated else 'is'} {self.value}"
+            return f"{subject} {'is not' if self.negated else 'is'} {values}"
+        state = "yes" if self.is_yes_no else "set"
         if self.negated:
-            return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is not set")
-        return FACT_DESCRIPTIONS.get(self.fact, f"{name} is set")
+            return NEGATED_DESCRIPTIONS.get(self.fact, f"{name} is not {state}")
+        return FACT_DESCRIPTIONS.get(self.fact, f"{name} is {state}")
+
+
+def split_values(text: str) -> tuple[str, ...]:
+    """Return the values in a comma-separated list, without their quotes."""
+    items = ITEM_RE.findall(text)
+    return tuple(json.loads(item) if item[0] == '"' else item[1:-1] if item[0] == "'" else item for item in items)
 
 
 def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
@@ -103,7 +115,7 @@ def parse_condition(text: str, inputs: Collection[str]) -> Condition | str:
         return "Invalid condition. Examples: “not release.flags”, “incident.severity in [P0, P1]”."
     fact = match["fact"]  # the variable under test, such as "release.flags"
     value = match["value"] or ""
-    any_of = tuple(json.loads(item) if item[0] == '"' else item for item in ITEM_RE.findall(match["items"] or ""))
+    any_of = split_values(match["items"] or "")
     # A renamed fact can be written under either name, but is always stored under its original one.
     original_by_current_name = {STANDARD_FACT_NAMES.get(name, name): name for name in FACT_DESCRIPTIONS}
     original_name = original_by_current_name.get(fact, fact)

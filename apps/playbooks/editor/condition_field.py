@@ -94,7 +94,8 @@ class ConditionsWidget(forms.SelectMultiple):
             return self._build_checkbox_row(condition, text)
         selected = text.removesuffix(condition.value)
         title = self.titles.get(condition.qualified_fact, "")
-        label = self.labels.get(selected) or replace(condition, value="…" if condition.value else "").describe(title)
+        template = replace(condition, value="…" if condition.value else "", input_title=title)
+        label = self.labels.get(selected) or template.describe()
         # The author's spelling, such as a deprecated name, replaces the equivalent option.
         options = {option: other_label for option, other_label in self.labels.items() if other_label != label}
         return ConditionRow({selected: label} | options, selected, condition.value)

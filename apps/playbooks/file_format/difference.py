@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, is_dataclass, replace
 from difflib import SequenceMatcher
 from functools import cached_property
@@ -11,7 +11,7 @@ from typing import Any
 
 from apps.playbooks.definition.playbook import SEVERITIES, CheckStep, Definition, GateStep, HumanStep, Step
 from apps.playbooks.file_format.difference_fields import Describer, Field, format_slug, to_comparable
-from apps.playbooks.file_format.difference_risks import ChangeRisk, RiskAssessor, assess_move
+from apps.playbooks.file_format.difference_risks import ChangeRisk, RiskAssessor
 from apps.playbooks.file_format.writer import to_yaml
 
 CONTEXT_LINES = 3
@@ -67,10 +67,10 @@ class Difference:
     old_text: str | None = None
     new_text: str | None = None
 
-    def list_changes(self, role_names: Mapping[str, str]) -> list[Change]:
+    def list_changes(self, role_names: Mapping[str, str], approver_roles: Collection[str] = ()) -> list[Change]:
         """Return every change of meaning: the risky ones by seriousness, then the others in reading order."""
         describers = Describer(self.old or self.new, role_names), Describer(self.new, role_names)
-        comparison = _Comparison(*describers, RiskAssessor(self.old, self.new))
+        comparison = _Comparison(*describers, RiskAssessor(self.old, self.new, approver_roles))
         order = [*ChangeRisk, None]
         return sorted(comparison.compare_playbooks(self.old, self.new), key=lambda change: order.index(change.risk))
 
@@ -209,7 +209,7 @@ class _Comparison:
             if old_index not in unmoved:
                 passed = [new[other] for other in matches if (other < index) != (matches[other] < old_index)]
                 before, after = _describe_position(old_entries, old_index), _describe_position(new_entries, index)
-                yield Change(subject, "moved", before, after, assess_move(entry.value, passed))
+                yield Change(subject, "moved", before, after, self.risks.assess_move(entry.value, passed))
         for index, entry in enumerate(old_entries):
             if index not in matches.values():
                 risk = self.risks.assess(path, entry.value, None, location.steps)

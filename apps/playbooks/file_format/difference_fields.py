@@ -86,8 +86,7 @@ class Describer:
             separator = "\nand " if name == "only_if" else ", " if name in INLINE_LIST_FIELDS else "\n"
             return separator.join(self._format_value(path, entry) for entry in value)
         if isinstance(value, Condition):
-            titles = {f"inputs.{declaration.name}": declaration.title for declaration in self.definition.inputs}
-            return value.describe(titles.get(value.qualified_fact, ""))
+            return value.describe()
         if is_dataclass(value):
             title = getattr(value, "text", "") or getattr(value, "name", "")
             details = self.describe(path, value, omit=("id", "name", "text")).replace("\n", "; ")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cached_property
@@ -11,9 +12,9 @@ from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import predict_step_operations
-from apps.playbooks.definition.playbook import ActionStep, Definition, Step
+from apps.playbooks.definition.playbook import ActionStep, Approvals, Definition, Step
 from apps.playbooks.definition.vocabulary import DataLoss, OnFailure
-from apps.playbooks.definition.weaker_approvals import is_weaker
+from apps.playbooks.definition.weaker_approvals import find_weakening, is_weaker, iter_weakened_steps
 
 DESCRIPTIVE_STEP_FIELDS = frozenset({"name", "usual_seconds", "replaces", "changes", "expect"})
 
@@ -40,6 +41,7 @@ IMPACT_RISKS = {DESTRUCTIVE: ChangeRisk.IRREVERSIBLE, DATA_LOSS: ChangeRisk.DATA
 class RiskAssessor:
     old: Definition | None
     new: Definition
+    approver_roles: Collection[str] = ()  # the organisation's, if known
 
     def assess(self, path: str, old: Any, new: Any, steps: tuple[Step, ...]) -> ChangeRisk | None:
         """Return the risk of replacing the value at `path`. An added entry has no `old`, and a removed one no `new`.
@@ -47,6 +49,9 @@ class RiskAssessor:
         `steps` are the versions of the step that has this value, if any.
         """
         segments = path.split(".")
+        if path == "approvals" and self.old is None and self.approver_roles and isinstance(new, Approvals):
+            rule_only = replace(self.new, approvals=new, approvals_by_severity={})
+            return ChangeRisk.APPROVALS if find_weakening(rule_only, None, self.approver_roles) else None
         if "approvals" in segments or path == "reviewers":
             return ChangeRisk.APPROVALS if _weakens_approvals(segments[-1], old, new) else None
         if "losses" in segments or path == "recovery.data_loss":
@@ -61,9 +66,23 @@ class RiskAssessor:
             return None if risk is ChangeRisk.SAFEGUARD or is_expected_effect else risk
         if steps:
             return self._assess_step_field(segments[-1], old, new, steps)
+        if segments[0] == "checklists" and self.old:
+            before_run = [checklist for checklist in self.old.checklists if checklist.when == "before"]
+            is_removed = new is None and any(old == checklist or old in checklist.items for checklist in before_run)
+            return ChangeRisk.SAFEGUARD if is_removed or (path, old) == ("checklists.when", "before") else None
         return _assess_setting(segments, old, new) if self.old else None
 
+    def assess_move(self, entry: object, passed: list[Any]) -> ChangeRisk | None:
+        """Return the risk of moving a list entry past others. A message's position matters only for its approval."""
+        if not isinstance(entry, Step):
+            return None
+        if self._weakened_steps and any(step.approvals for step in (entry, *passed)):
+            return ChangeRisk.APPROVALS
+        return None if _is_message(entry) or all(map(_is_message, passed)) else ChangeRisk.ORDER
+
     def _assess_step_field(self, name: str, old: Any, new: Any, steps: tuple[Step, ...]) -> ChangeRisk | None:
+        if name == "only_if" and steps[0] in self._weakened_steps:
+            return ChangeRisk.APPROVALS
         if new is OnFailure.CONTINUE:
             return ChangeRisk.FAILURES
         is_stricter = (name == "evidence" and new) or (old is OnFailure.CONTINUE and new is not OnFailure.COMPENSATE)
@@ -81,6 +100,10 @@ class RiskAssessor:
         return ChangeRisk.SAFEGUARD if self._steps_with_effect.isdisjoint(map(id, steps)) else ChangeRisk.EFFECT
 
     @cached_property
+    def _weakened_steps(self) -> list[Step]:
+        return list(iter_weakened_steps(self.new, self.old)) if self.old else []
+
+    @cached_property
     def _steps_with_effect(self) -> set[int]:
         """The `id()` of each step that has an effect of its own. Steps with parameters are not hashable."""
         return {
@@ -89,12 +112,6 @@ class RiskAssessor:
             for step, operation in zip(definition.steps, predict_step_operations(definition), strict=True)
             if operation
         }
-
-
-def assess_move(entry: object, passed: list[Any]) -> ChangeRisk | None:
-    """Return the risk of moving a list entry past others. The position of a message cannot affect a run."""
-    is_harmless = not isinstance(entry, Step) or _is_message(entry) or all(map(_is_message, passed))
-    return None if is_harmless else ChangeRisk.ORDER
 
 
 def _weakens_approvals(name: str, old: Any, new: Any) -> bool:

@@ -12,6 +12,7 @@ from typing import TypeVar
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
 from apps.playbooks.definition import placeholders
+from apps.playbooks.definition.playbook import Input
 from apps.playbooks.yaml_text.nodes import Node
 from apps.playbooks.yaml_text.problems import Problem
 
@@ -31,7 +32,7 @@ class ParseContext:
     """State shared while parsing one playbook: the problems so far, and the input names that templates may use."""
 
     problems: list[Problem] = field(default_factory=list)
-    inputs: frozenset[str] = frozenset()
+    inputs: dict[str, Input] = field(default_factory=dict)
 
     def report(self, node: Node, message: str) -> None:
         self.problems.append(node.make_problem(message))

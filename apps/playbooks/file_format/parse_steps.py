@@ -20,7 +20,7 @@ from apps.playbooks.definition.playbook import (
     Loss,
     Step,
 )
-from apps.playbooks.definition.vocabulary import OnFailure
+from apps.playbooks.definition.vocabulary import InputKind, OnFailure
 from apps.playbooks.file_format import parse_approvals
 from apps.playbooks.file_format.fields import MAX_PARAMETERS, MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.yaml_text.nodes import Node
@@ -123,11 +123,13 @@ def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
     conditions = []
     for condition_node in nodes:
         text = parse_text(condition_node, fields.context, "only_if", max_length=MAX_TEXT_LENGTH)
-        condition_or_error = parse_condition(text, fields.context.inputs)
-        if isinstance(condition_or_error, Condition):
-            conditions.append(condition_or_error)
+        condition = parse_condition(text, fields.context.inputs)
+        if isinstance(condition, str):
+            fields.context.report(condition_node, condition)
+        elif spec := fields.context.inputs.get(condition.fact.removeprefix("inputs.")):
+            conditions.append(replace(condition, input_title=spec.title, is_yes_no=spec.kind is InputKind.YES_NO))
         else:
-            fields.context.report(condition_node, condition_or_error)
+            conditions.append(condition)
     return tuple(conditions)
 
 

@@ -67,7 +67,7 @@ def _parse_definition(root: Node) -> Definition:
     _validate_version(fields)
     # Parse the inputs first, because placeholders and conditions in other fields refer to them.
     inputs = parse_people.parse_inputs(fields)
-    context.inputs = frozenset(declaration.name for declaration in inputs)
+    context.inputs = {declaration.name: declaration for declaration in inputs}
     used_ids: set[str] = set()  # item IDs must be unique across checklists and verification stages
     approvals, by_severity = parse_approvals.parse_playbook_rules(fields)
     definition = playbook.Definition(

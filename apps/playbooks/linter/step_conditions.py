@@ -1,44 +1,64 @@
-"""The lint rule for step conditions that can never all be true."""
+"""The lint rule for step conditions that can never all be true, or that compare with an unlikely value."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import product
 
 from apps.core.parsing import ParseError
 from apps.playbooks.definition.catalogue import Catalogue
-from apps.playbooks.definition.conditions import Condition
+from apps.playbooks.definition.conditions import Condition, split_values
 from apps.playbooks.definition.playbook import SEVERITIES, Definition, Input
+from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.inputs import resolve_value
-from apps.playbooks.linter.findings import Finding, error
+from apps.playbooks.linter.findings import Finding, error, warning
 
 # The only facts that depend on each other: the last two imply the first.
 MIGRATION_FACTS = ("release.migrations", "release.destructive_migrations", "release.reversible_migrations")
 MIGRATION_STATES = [(False, False, False), *product([True], [False, True], [False, True])]
+# Everything after `is` is one literal value, even if it starts like an operator.
+OPERATOR_RE = re.compile(r"(?P<negation>not )?(?P<list>(?:any|one|(?P<none>none)) of |in (?=\[))?")
 
 
 def check_conditions_satisfiable(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Report steps whose conditions no incident, release and inputs can meet. Follow-up checks ignore conditions."""
     inputs = {f"inputs.{spec.name}": spec for spec in definition.inputs}
-    titles = {fact: spec.title for fact, spec in inputs.items()}
     for index, step in enumerate(definition.steps):
+        path = f"steps[{index}].only_if"
         conflict = find_conflict(step.only_if, inputs)
+        for condition in step.only_if:
+            if condition not in conflict and (advice := _get_value_advice(condition, inputs)):
+                message = f"Step {index + 1}, “{step.name}”, has a suspicious condition: {condition.describe()}."
+                yield warning("condition_value", path, message, advice, subject=[str(condition)])
         if not conflict:
             continue
         fact = conflict[0].qualified_fact
-        choices = SEVERITIES if fact == "incident.severity" else inputs[fact].choices if fact in inputs else ()
-        advice = "Change or remove a condition."
+        advice = _get_value_advice(conflict[0], inputs) or "Change or remove a condition."
         if len(conflict) > 1 and all(condition.values and not condition.negated for condition in conflict):
             values = dict.fromkeys(value for condition in conflict for value in condition.values)
             advice = f"To accept either value, use one “is any of” condition: {Condition(fact, any_of=tuple(values))}."
-        elif choices:
-            advice += f" The possible values are {', '.join(choices)}."
         # The planner keeps a cleanup step regardless of its conditions if the setting would otherwise stay enabled.
         problem = "has conditions that are never met" if step.turns_off else "can never run"
-        clauses = " and ".join(condition.describe(titles.get(fact, "")) for condition in conflict)
+        clauses = " and ".join(condition.describe() for condition in conflict)
         message = f"Step {index + 1}, “{step.name}”, {problem}: it is impossible that {clauses}."
-        yield error("never_runs", f"steps[{index}].only_if", message, advice)
+        yield error("never_runs", path, message, advice)
+
+
+def _get_value_advice(condition: Condition, inputs: Mapping[str, Input]) -> str:
+    """Return how to correct a value that reads as an operator or is not among the fact's choices, or ""."""
+    spec = inputs.get(condition.qualified_fact)
+    choices = SEVERITIES if spec is None else ("yes", "no") if spec.kind is InputKind.YES_NO else spec.choices
+    if set(condition.values) <= set(choices):
+        return ""
+    if (match := OPERATOR_RE.match(condition.value)) and match.end():
+        operand = condition.value[match.end() :]
+        values = split_values(operand) if match["list"] else ()
+        negated = condition.negated != bool(match["negation"] or match["none"])
+        intended = Condition(condition.fact, "" if values else operand, negated, values)
+        return f"Everything after “is” is compared as one value. Did you mean “{intended}”?"
+    return f"The possible values are {', '.join(choices)}." if choices else ""
 
 
 def find_conflict(conditions: Sequence[Condition], inputs: Mapping[str, Input]) -> list[Condition]:

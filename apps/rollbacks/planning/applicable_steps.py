@@ -85,7 +85,7 @@ def preview_steps(definition: Definition, facts: Mapping[str, object]) -> list[t
     """Return each step with the reason why it would currently be omitted, or "" if it applies."""
     omitted_indexes = _find_omitted_indexes(definition.steps, facts)
     return [
-        (step, _get_omission_reason(step, definition, facts) if index in omitted_indexes else "")
+        (step, _get_omission_reason(step, facts) if index in omitted_indexes else "")
         for index, step in enumerate(definition.steps)
     ]
 
@@ -156,23 +156,22 @@ def _makes_changes(step: Step) -> bool:
     return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
 
 
-def _get_omission_reason(step: Step, definition: Definition, facts: Mapping[str, object]) -> str:
+def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
     """Return why the step is omitted, as a clause that can follow "because"."""
     failed_conditions = _list_failed_conditions(step, facts)
     if not failed_conditions:  # the step only turns off a setting that no included step turns on
         return f"“{step.turns_off}” is not enabled"
-    return " and ".join(_describe_failed_condition(condition, definition, facts) for condition in failed_conditions)
+    return " and ".join(_describe_failed_condition(condition, facts) for condition in failed_conditions)
 
 
-def _describe_failed_condition(condition: Condition, definition: Definition, facts: Mapping[str, object]) -> str:
+def _describe_failed_condition(condition: Condition, facts: Mapping[str, object]) -> str:
     """Describe why a step's condition does not hold. An input is named by its label in the proposal form."""
-    input_titles = {f"inputs.{field.name}": field.title for field in definition.inputs}
-    title = input_titles.get(condition.qualified_fact, "")
+    title = condition.input_title
     is_about_input = bool(title)
     is_truthiness_test = not condition.values and not condition.negated  # such as `only_if: inputs.notify`
     if not (is_about_input and is_truthiness_test):
         negation = replace(condition, negated=not condition.negated)  # the condition is false, so its negation holds
-        return negation.describe(title)
+        return negation.describe()
     is_declined = str(facts.get(condition.qualified_fact)).lower() in {"no", "false"}
     return f"the answer to “{title}” is no" if is_declined else f"“{title}” is blank"
 

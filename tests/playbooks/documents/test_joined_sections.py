@@ -109,8 +109,12 @@ def test_edited_draft_is_confirmed_and_keeps_its_edits(rae, is_from_earlier_vers
     assert (document.revisions.get().content, list_warnings(edited)) == (edited.content, [])
 
 
-def test_edited_draft_keeps_the_warning_if_a_choice_cannot_remove_its_section(rae):
+@pytest.mark.parametrize("is_from_earlier_version", [False, True])
+def test_edited_draft_keeps_the_warning_if_a_choice_cannot_remove_its_section(rae, is_from_earlier_version):
     document = upload(rae, NUMBERED)
+    if is_from_earlier_version:
+        del document.import_report["unconfirmed"]
+        document.save()
     edited = edit(document.revisions.get(), rae)
     document = choose(rae, document, roles={LAST_RESORT_LINE: Role.PROCEDURE})
     assert not list_joined_questions(document)
