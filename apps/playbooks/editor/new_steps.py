@@ -14,6 +14,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import DATA_ROLES, EffectKind, StepTraits, classify_steps
 from apps.playbooks.definition.placeholders import PLACEHOLDER_TYPES
+from apps.playbooks.definition.playbook import DEFAULT_APPROVALS
 from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text import reader
 from rollback_portal.sdk.aliases import get_standard_name
@@ -24,7 +25,7 @@ BUILT_IN_STEPS: dict[str, tuple[str, dict[str, object]]] = {
     "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (
         "Approval gate",
-        {"name": "Approve the next steps", "approvals": {"all_of": ["technical-lead"], "due_minutes": 10}},
+        {"name": "Approve the next steps", "approvals": {"any_of": list(DEFAULT_APPROVALS.any_of), "due_minutes": 10}},
     ),
 }
 ROLLBACK_USE = "hosting.rollback"

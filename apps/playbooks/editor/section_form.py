@@ -15,7 +15,6 @@ from django.http import QueryDict
 from django.urls import reverse
 
 from apps.accounts.roles.widgets import RoleCheckboxes
-from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.draft_form import DraftForm
@@ -233,7 +232,7 @@ class DynamicForm(DraftForm):
             elif value and node.spec.name == "checklists":
                 if "items" not in value:
                     raise InvalidPlaybookError([Problem("Add an item, or remove this checklist.", row_path)])
-                values.append({"title": get_choice_label(value.get("when", "after")), **value})
+                values.append({"title": "Checklist", **value})
             elif value:
                 values.append(value)
         # A row with only its shorthand key is written as a bare value: {"text": "Call Ann"} becomes "Call Ann".

@@ -110,7 +110,7 @@ def _list_provider_fields(caller: ActionStep | Check | Trigger) -> dict[str, Fie
     if isinstance(caller, ActionStep):
         label, offers = "Action", [(o.action.title, o.action.parameters) for o in catalogue.get_actions(caller.use)]
     else:
-        label, offers = "Check", [(o.check.title, o.check.parameters) for o in catalogue.get_checks(caller.use)]
+        label, offers = "Check", [(o.check.title, o.check.list_parameters()) for o in catalogue.get_checks(caller.use)]
     role, _, operation = caller.use.partition(".")
     title = offers[0][0] if offers else format_slug(operation)
     provider_fields = {"use": Field(label, caller.use, f"{title} ({role})" if caller.use else "")}

@@ -123,7 +123,8 @@ def build_report(definition: Definition, catalogue: Catalogue) -> LintReport:
         if not violations:
             passed_count += 1
         findings.extend(violations)
-    serialized = to_document(definition) if findings else {}  # only needed to fingerprint findings
+    # Default approvals are not serialized. A warning about them must not take the whole playbook as its fingerprint.
+    serialized = {"approvals": {}, **to_document(definition)} if findings else {}
     findings = [finding.with_location(definition.source_map, serialized) for finding in findings]
     findings.sort(key=lambda finding: (finding.level != ERROR, finding.line or 0, finding.column or 0))
     return LintReport(tuple(findings), passed_count)

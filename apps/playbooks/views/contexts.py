@@ -10,6 +10,7 @@ from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import format_approvers
 from apps.core.exceptions import ApplicationError
@@ -138,6 +139,8 @@ def _build_definition_context(playbook: Playbook, revision: Revision, person: Pe
 def build_diff_context(diff: Difference | None, organisation_id: UUID) -> dict[str, object] | None:
     if diff is None:
         return None
-    rows = [(change, presenters.split_values(change)) for change in diff.list_changes(get_role_names(organisation_id))]
+    approver_roles = list_approver_roles(organisation_id) if diff.old is None else ()  # a first revision's baseline
+    changes = diff.list_changes(get_role_names(organisation_id), approver_roles)
+    rows = [(change, presenters.split_values(change)) for change in changes]
     risky_rows = [row for row in rows if row[0].risk]
     return {"rows": rows, "risky_rows": risky_rows, "lines": presenters.build_diff_rows(diff)}

@@ -83,3 +83,10 @@ def test_checklist_item_follows_its_renamed_step(rae):
     assert open_page(rae, CHECKLISTS).type({"checklists-0-items-0-proven_by": "Check the site"}) == 200
     assert open_page(rae, "steps/3/").type({"name": "Check the home page"}) == 200
     assert read_draft().checklists[0].items[0].proven_by == "Check the home page"
+
+
+def test_unrelated_edit_needs_no_justification_of_default_approvers(rae):
+    page = open_page(rae, "steps/2/").fill({"name": "Delete cached keys"})
+    page.press(operation="publish")
+    assert "1 warning already justified" in page.text
+    assert "needs a justification" not in page.text

@@ -75,7 +75,7 @@ def test_checklist_without_javascript(rae):
     first, second = read_draft().checklists
     assert [item.text for item in first.items] == ["Open a share link", "Sign in", "Sign out", "Close the window"]
     assert (first.items[0].id, first.items[0].role) == ("share", "technical-lead")
-    assert (second.title, second.when, second.items[0].text) == ("Before the run", "before", "Take a backup")
+    assert (second.title, second.when, second.items[0].text) == ("Checklist", "before", "Take a backup")
 
 
 def test_new_message_is_created_once(rae):
