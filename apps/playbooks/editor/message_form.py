@@ -33,9 +33,14 @@ class MessageForm(DraftForm):
     )
     shown_fields = ("messages",)
 
-    def __init__(self, playbook: Playbook, data: QueryDict | None, name: str | None = None) -> None:
+    def __init__(
+        self, playbook: Playbook, data: QueryDict | None, name: str | None = None, *, is_deletion: bool = False
+    ) -> None:
         """Load the submitted template, or else the one called `name`, or else the first. If there is none, add one."""
         super().__init__(playbook, data)
+        self.is_deletion = is_deletion
+        for field in self.fields.values():
+            field.required &= not is_deletion
         templates = self.definition.messages
         posted_index = self.data.get("index")
         matches = (
@@ -65,28 +70,15 @@ class MessageForm(DraftForm):
         # Unchanged fields keep their YAML formatting.
         entered = asdict(self.message).items()
         row |= {key: str(value) for key, value in entered if self.is_new or value != self.initial[key]}
-        rows[self.position : self.position + 1] = [{key: value for key, value in row.items() if value != ""}]
+        row = {key: value for key, value in row.items() if value != ""}
+        rows[self.position : self.position + 1] = [] if self.is_deletion else [row]
         return set_fields(self.base_content, {"messages": rows})
 
     def get_url(self) -> str:
         """Return this template's page under its saved name, which someone else may have changed."""
+        if self.is_deletion:
+            return "?" + urlencode({"playbook": self.playbook.slug})
         own, saved = (read_document(text).get("messages") or [] for text in (self.own_content, self.saved_content))
         index = match_items(own, saved).get(self.position)
         name = self.message.name if index is None else saved[index]["name"]
         return "?" + urlencode({"playbook": self.playbook.slug, "template": name})
-
-
-class MessageDeletionForm(MessageForm):
-    """Deletes the template, whatever its fields contain."""
-
-    def __init__(self, playbook: Playbook, data: QueryDict | None, name: str | None) -> None:
-        super().__init__(playbook, data, name)
-        for field in self.fields.values():
-            field.required = False
-
-    def apply(self) -> str:
-        rows = read_document(self.base_content).get("messages") or []
-        return set_fields(self.base_content, {"messages": rows[: self.position] + rows[self.position + 1 :]})
-
-    def get_url(self) -> str:
-        return "?" + urlencode({"playbook": self.playbook.slug})

@@ -17,7 +17,7 @@ from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list
 from apps.playbooks import library, permissions
 from apps.playbooks.definition.guidance import Message
-from apps.playbooks.editor.message_form import MessageDeletionForm, MessageForm
+from apps.playbooks.editor.message_form import MessageForm
 from apps.playbooks.editor.message_preview import list_placeholders
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.editing import build_header_context, handle_form
@@ -62,7 +62,7 @@ def edit_templates(request: Request, slug: str = "") -> HttpResponse:
     playbook = _get_playbook(request, selected_slug)
     operation = request.POST.get("operation") or request.GET.get("operation")
     name = "" if selection["new"] else selection["template"]  # "" opens a blank form, and None the first template
-    form = (MessageDeletionForm if operation == "delete" else MessageForm)(playbook, request.POST or None, name)
+    form = MessageForm(playbook, request.POST or None, name, is_deletion=operation == "delete")
     if operation == "preview":
         if request.htmx:
             return render(request, "message_templates/_preview.html", {"form": form})
@@ -107,5 +107,5 @@ def _render_page(request: Request, form: MessageForm | None, slug: str) -> HttpR
         context |= build_header_context(playbook, "messages", request.person)
     if form:
         context["placeholders"] = list_placeholders(form.definition)
-        context["retry_url"] = f"{form.get_url()}&operation=delete" if isinstance(form, MessageDeletionForm) else ""
+        context["retry_url"] = f"{form.get_url()}&operation=delete" if form.is_deletion else ""
     return render(request, "message_templates/page.html", context, status=form.http_status if form else 200)

@@ -79,6 +79,7 @@ def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, maverick
     write("Name", "Started")
     click(page.get_by_role("textbox", name="Message"))
     page.keyboard.type("We are clearing a cache.")
+    expect(page.get_by_role("link", name="Started")).to_have_attribute("aria-current", "page")
     click(page.get_by_label("Playbook sections").get_by_text("Settings"))
     reviewer = page.locator("[name=reviewers][value=incident-commander]")
     click(reviewer)

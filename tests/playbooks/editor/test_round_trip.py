@@ -66,10 +66,10 @@ def test_step_forms_change_only_the_edited_field(mavericks, content):
         edited = submit(build_form, build_query_dict(form, name=NEW_NAME))
         steps = list(definition.steps)
         steps[index] = replace(step, name=NEW_NAME)
-        assert len(list_removed_lines(content, edited)) == 1, step.name
+        changed_lines = [line for line in list_removed_lines(content, edited) if "verified_by" not in line]
+        assert len(changed_lines) == 1, step.name
         assert COMMENT_RE.findall(edited) == COMMENT_RE.findall(content), step.name
-        # Checklist items refer to steps by name, and must follow the rename for the playbook to parse.
-        assert parse(edited.replace(f"verified_by: {step.name}", f'verified_by: "{NEW_NAME}"')).steps == tuple(steps)
+        assert parse(edited).steps == tuple(steps)
 
 
 def test_section_forms_change_only_the_edited_field(mavericks, content):

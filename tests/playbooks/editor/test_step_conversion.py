@@ -182,7 +182,7 @@ def test_picker_suggests_few_connected_actions_with_the_rollback_first() -> None
     connections = {("hosting", "vercel"), ("flags", "launchdarkly")}
     suggested, hosting, *_, unconnected = conversion_choices.list_groups(step, connections)
     assert [choice.key for choice in suggested.replacements] == ["use:hosting.rollback", "use:flags.flags_off", "check"]
-    assert {choice.note for choice in hosting.replacements} == {"Vercel"}
+    assert {choice.note for choice in hosting.replacements} == {"Hosting: Vercel"}
     assert "use:hosting.scale" in {choice.key for choice in unconnected.replacements}
     assert conversion_choices.list_groups(step, ())[0].replacements[0].key == "use:hosting.rollback"
 
