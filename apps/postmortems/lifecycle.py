@@ -137,14 +137,14 @@ def _merge_changes(
     base: PostmortemRevision, latest: PostmortemRevision, changes: Mapping[str, Any], merger: Merger, by: Person
 ) -> dict[str, object]:
     """Return the content of `latest` with the user's changes to `base`. Raises `EditConflictError`."""
-    ours = get_content(base) | dict(changes)
+    local = get_content(base) | dict(changes)
     content = {
-        name: merger.merge(getattr(base, name), ours[name], getattr(latest, name), (name,)) for name in SECTION_TITLES
+        name: merger.merge(getattr(base, name), local[name], getattr(latest, name), (name,)) for name in SECTION_TITLES
     }
     if merger.conflicts:
         rows = [_describe_conflict(conflict, latest, by) for conflict in merger.conflicts]
-        theirs = {conflict.path[0]: conflict.theirs for conflict in merger.conflicts}
-        raise EditConflictError(rows, number=latest.number, theirs=theirs)
+        remote = {conflict.path[0]: conflict.remote for conflict in merger.conflicts}
+        raise EditConflictError(rows, number=latest.number, theirs=remote)
     base_events, our_events = set(base.event_seqs), set(changes.get(TIMELINE_FIELD, base.event_seqs))
     merged_events = (set(latest.event_seqs) - (base_events - our_events)) | (our_events - base_events)
     return content | {TIMELINE_FIELD: _clean_event_numbers(latest.postmortem, list(merged_events))}
@@ -153,11 +153,13 @@ def _merge_changes(
 def _describe_conflict(conflict: Conflict, latest: PostmortemRevision, viewer: Person) -> ConflictRow:
     """Attribute their text to the revision that introduced it, which may be older than `latest`."""
     name = str(conflict.path[0])
-    row = ConflictRow(conflict.key, SECTION_TITLES[name], conflict.ours, conflict.theirs, "Generated from the timeline")
+    row = ConflictRow(
+        conflict.key, SECTION_TITLES[name], conflict.local, conflict.remote, "Generated from the timeline"
+    )
     if name in _list_generated_fields(latest):
         return row
     revisions = latest.postmortem.revisions
-    previous = revisions.exclude(**{name: conflict.theirs}).latest("number")
+    previous = revisions.exclude(**{name: conflict.remote}).latest("number")
     author = revisions.get(number=previous.number + 1).author
     return replace(row, author=author.name, is_own=author == viewer)
 

@@ -11,9 +11,9 @@ from apps.core.editing.authors import track_authors
 from apps.core.editing.merge import Merger, Side
 
 
-def merge(base, ours, theirs, **options):
+def merge(base, local, remote, **options):
     merger = Merger(**options)
-    return merger.merge(base, ours, theirs), merger.conflicts
+    return merger.merge(base, local, remote), merger.conflicts
 
 
 def step(name, **fields):
@@ -24,7 +24,7 @@ A, B, C = step("a"), step("b"), step("c")
 
 
 @pytest.mark.parametrize(
-    ("base", "ours", "theirs", "expected"),
+    ("base", "local", "remote", "expected"),
     [
         ({"a": 1, "b": 1}, {"a": 2, "b": 1}, {"a": 1}, {"a": 2}),
         ({}, {"list": ["x"]}, {"list": ["y"]}, {"list": ["y", "x"]}),
@@ -39,8 +39,8 @@ A, B, C = step("a"), step("b"), step("c")
         (list("abcd"), list("bacd"), list("abdc"), list("badc")),
     ],
 )
-def test_different_changes_merge(base, ours, theirs, expected):
-    merged, conflicts = merge(base, ours, theirs)
+def test_different_changes_merge(base, local, remote, expected):
+    merged, conflicts = merge(base, local, remote)
     if expected is None:  # equal items cannot be told apart, but nothing may be lost
         assert conflicts or {"mine", "theirs"} <= set(merged)
     else:
@@ -48,7 +48,7 @@ def test_different_changes_merge(base, ours, theirs, expected):
 
 
 @pytest.mark.parametrize(
-    ("base", "ours", "theirs"),
+    ("base", "local", "remote"),
     [
         ({"a": 1}, {"a": 2}, {"a": 3}),
         (["one", "two"], ["one", "mine"], ["one", "theirs"]),
@@ -59,10 +59,10 @@ def test_different_changes_merge(base, ours, theirs, expected):
         ({"any_of": ["x", "y"]}, {"any_of": ["x"]}, {"all_of": ["x", "y"]}),
     ],
 )
-def test_conflict_is_resolved_either_way(base, ours, theirs):
-    _, [conflict] = merge(base, ours, theirs, atomic_fields=[("all_of", "any_of")])
-    for side, expected in [(Side.OURS, ours), (Side.THEIRS, theirs)]:
-        assert merge(base, ours, theirs, atomic_fields=[("all_of", "any_of")], choices={conflict.key: side}) == (
+def test_conflict_is_resolved_either_way(base, local, remote):
+    _, [conflict] = merge(base, local, remote, atomic_fields=[("all_of", "any_of")])
+    for side, expected in [(Side.LOCAL, local), (Side.REMOTE, remote)]:
+        assert merge(base, local, remote, atomic_fields=[("all_of", "any_of")], choices={conflict.key: side}) == (
             expected,
             [],
         )
@@ -70,13 +70,13 @@ def test_conflict_is_resolved_either_way(base, ours, theirs):
 
 def test_edit_is_not_applied_to_a_replacement():
     merged, [conflict] = merge([A, B], [A, step("b", x=1)], [A, C])
-    assert (merged, conflict.ours, conflict.theirs) == ([A, C], step("b", x=1), None)
+    assert (merged, conflict.local, conflict.remote) == ([A, C], step("b", x=1), None)
 
 
 def test_choice_does_not_overwrite_a_value_that_was_not_shown():
     _, [conflict] = merge({"a": 1}, {"a": 2}, {"a": 3})
-    merged, [next_conflict] = merge({"a": 1}, {"a": 2}, {"a": 4}, choices={conflict.key: Side.OURS})
-    assert (merged, next_conflict.theirs) == ({"a": 4}, 4)
+    merged, [next_conflict] = merge({"a": 1}, {"a": 2}, {"a": 4}, choices={conflict.key: Side.LOCAL})
+    assert (merged, next_conflict.remote) == ({"a": 4}, 4)
 
 
 def test_conflict_names_the_author_of_the_value_after_later_changes():
@@ -104,29 +104,31 @@ def test_random_edits_are_merged_or_reported(seed):
     rng = random.Random(seed)
     for _ in range(200):
         base = [step(f"step {number}", marker=number) for number in range(rng.randint(1, 6))]
-        ours, theirs, authors = edit(base, rng, "ours"), base, {}
+        local, remote, authors = edit(base, rng, "local"), base, {}
         for number in range(rng.randint(1, 4)):
-            previous, theirs = theirs, edit(theirs, rng, f"theirs {number}")
-            authors = track_authors(authors, previous, theirs, "them")
-        merged, conflicts = merge(base, ours, theirs, their_authors=authors)
+            previous, remote = remote, edit(remote, rng, f"remote {number}")
+            authors = track_authors(authors, previous, remote, "them")
+        merged, conflicts = merge(base, local, remote, their_authors=authors)
         assert all(conflict.author_id in ("them", "") for conflict in conflicts)
         merged = merged or []
         markers = [item["marker"] for item in merged]
         assert len(set(markers)) == len(markers)
-        for side, items in [("ours", ours), ("theirs", theirs)]:
-            shown = str([getattr(conflict, side) for conflict in conflicts])
+        for side, items in [("local", local), ("remote", remote)]:
+            conflict_text = str([getattr(conflict, side) for conflict in conflicts])
             for item in items:
                 result = next((other for other in merged if other["marker"] == item["marker"]), {})
                 for field, value in item.items():
-                    assert side not in str(value) or result.get(field) == value or str(value) in shown
+                    assert side not in str(value) or result.get(field) == value or str(value) in conflict_text
         if not conflicts:
-            authors = track_authors(authors, theirs, merged, "us")
-            assert not merged or merge(base, ours, merged, their_authors=authors) == (
+            authors = track_authors(authors, remote, merged, "us")
+            assert not merged or merge(base, local, merged, their_authors=authors) == (
                 merged,
                 [],
             )  # a repeated request changes nothing
-            kept = [{item["marker"] for item in items} for items in (ours, theirs)]
-            assert all(marker in kept[0] & kept[1] for marker in markers if isinstance(marker, int))
+            remaining_markers = [{item["marker"] for item in items} for items in (local, remote)]
+            assert all(
+                marker in remaining_markers[0] & remaining_markers[1] for marker in markers if isinstance(marker, int)
+            )
 
 
 def edit(base, rng, value):

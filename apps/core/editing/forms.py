@@ -20,8 +20,8 @@ class ConflictRow:
 
     key: str
     label: str
-    ours: str
-    theirs: str
+    local: str
+    remote: str
     author: str
     is_own: bool = False  # the same user wrote both, in different windows
 
@@ -55,7 +55,7 @@ class MergingForm(forms.Form):
         """The side that the user chose, by conflict key. Each is posted as `keep=<side>:<key>`."""
         posted = self.data.getlist("keep") if isinstance(self.data, QueryDict) else []
         pairs = (value.partition(":") for value in posted)
-        return {key: Side(side) for side, _, key in pairs if side in (Side.OURS, Side.THEIRS)}
+        return {key: Side(side) for side, _, key in pairs if side in (Side.LOCAL, Side.REMOTE)}
 
     @property
     def error_rows(self) -> list[ErrorRow]:

@@ -1,7 +1,7 @@
 """Three-way merge of JSON-like values. Changes to different fields combine, also inside list items that moved.
 
-`base` is the version that the user started from, `ours` is `base` with their changes, and `theirs` is the stored
-version. None means that a field is absent. Merging the same changes twice has no further effect.
+`base` is the version that the user started from, `local` is `base` with the user's changes ("ours"), and `remote` is
+the stored version ("theirs"). None means that a field is absent. Merging the same changes twice has no further effect.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from apps.core.editing.matching import get_item_name, match_items
 
 
 class Side(StrEnum):
-    OURS = "ours"
-    THEIRS = "theirs"
+    LOCAL = "ours"
+    REMOTE = "theirs"
 
 
 @dataclass(frozen=True)
@@ -27,8 +27,8 @@ class Conflict:
     """A value that both sides changed differently. If `is_order`, the values are the names of a list's items."""
 
     path: Path
-    ours: Any
-    theirs: Any
+    local: Any
+    remote: Any
     is_order: bool = False
     author_id: str = ""  # of their value, if known
 
@@ -36,7 +36,7 @@ class Conflict:
     def key(self) -> str:
         """Identifies the conflict in a form. A choice applies only to the two values that the user saw."""
         names = [part.name if isinstance(part, Item) else part for part in self.path]
-        return hashlib.sha256(json.dumps([names, self.ours, self.theirs], sort_keys=True).encode()).hexdigest()[:16]
+        return hashlib.sha256(json.dumps([names, self.local, self.remote], sort_keys=True).encode()).hexdigest()[:16]
 
 
 @dataclass
@@ -51,51 +51,52 @@ class Merger:
     their_authors: Authors = field(default_factory=dict)
     conflicts: list[Conflict] = field(default_factory=list)
 
-    def merge(self, base: Any, ours: Any, theirs: Any, path: Path = ()) -> Any:
-        if ours in (base, theirs):
-            return theirs
-        if theirs == base:
-            return ours
-        types = {type(value) for value in (base, ours, theirs) if value is not None}
+    def merge(self, base: Any, local: Any, remote: Any, path: Path = ()) -> Any:
+        if local in (base, remote):
+            return remote
+        if remote == base:
+            return local
+        types = {type(value) for value in (base, local, remote) if value is not None}
         if types == {dict}:
-            return self._merge_mappings(base or {}, ours or {}, theirs or {}, path) or None
+            return self._merge_mappings(base or {}, local or {}, remote or {}, path) or None
         if types == {list}:
-            return self._merge_lists(base or [], ours or [], theirs or [], path) or None
-        return self._resolve(Conflict(path, ours, theirs))
+            return self._merge_lists(base or [], local or [], remote or [], path) or None
+        return self._resolve(Conflict(path, local, remote))
 
     def _resolve(self, conflict: Conflict) -> Any:
-        return conflict.ours if self._choose(conflict) is Side.OURS else conflict.theirs
+        return conflict.local if self._choose(conflict) is Side.LOCAL else conflict.remote
 
     def _choose(self, conflict: Conflict) -> Side:
         if conflict.key not in self.choices:
             author_id = find_author(self.their_authors, conflict.path, of_order=conflict.is_order)
             self.conflicts.append(replace(conflict, author_id=author_id))
-        return self.choices.get(conflict.key, Side.THEIRS)
+        return self.choices.get(conflict.key, Side.REMOTE)
 
     def _merge_mappings(
-        self, base: dict[str, Any], ours: dict[str, Any], theirs: dict[str, Any], path: Path
+        self, base: dict[str, Any], local: dict[str, Any], remote: dict[str, Any], path: Path
     ) -> dict[str, Any]:
         for names in self.atomic_fields:
-            old, our_group, their_group = ({n: side[n] for n in names if n in side} for side in (base, ours, theirs))
+            old, our_group, their_group = ({n: side[n] for n in names if n in side} for side in (base, local, remote))
             if our_group not in (old, their_group) and their_group != old:
                 name = next(iter(their_group or old))
                 group = self._resolve(Conflict((*path, name), our_group or None, their_group or None)) or {}
-                base, ours, theirs = (
-                    {n: side[n] for n in side if n not in names} | group for side in (base, ours, theirs)
+                base, local, remote = (
+                    {n: side[n] for n in side if n not in names} | group for side in (base, local, remote)
                 )
         merged = {
-            name: self.merge(base.get(name), ours.get(name), theirs.get(name), (*path, name)) for name in theirs | ours
+            name: self.merge(base.get(name), local.get(name), remote.get(name), (*path, name))
+            for name in remote | local
         }
-        explicit_nulls = {name for name in ours.keys() & theirs.keys() if ours[name] is None and theirs[name] is None}
+        explicit_nulls = {name for name in local.keys() & remote.keys() if local[name] is None and remote[name] is None}
         return {name: value for name, value in merged.items() if value is not None or name in explicit_nulls}
 
-    def _merge_lists(self, base: list[Any], ours: list[Any], theirs: list[Any], path: Path) -> list[Any]:
+    def _merge_lists(self, base: list[Any], local: list[Any], remote: list[Any], path: Path) -> list[Any]:
         """Merge the items, then their order. An item's ID is its index in `base`, or a higher number if it is new."""
-        their_matches = match_items(base, theirs, get_list_history(self.their_authors, path))
-        our_ids = _identify(match_items(base, ours), len(ours), first_new_id=len(base))
-        their_ids = _identify(their_matches, len(theirs), first_new_id=len(base) + len(ours))
-        our_items = dict(zip(our_ids, ours, strict=True))
-        their_items = dict(zip(their_ids, theirs, strict=True))
+        their_matches = match_items(base, remote, get_list_history(self.their_authors, path))
+        our_ids = _identify(match_items(base, local), len(local), first_new_id=len(base))
+        their_ids = _identify(their_matches, len(remote), first_new_id=len(base) + len(local))
+        our_items = dict(zip(our_ids, local, strict=True))
+        their_items = dict(zip(their_ids, remote, strict=True))
         their_additions = [item for item_id, item in their_items.items() if item_id >= len(base)]
 
         items = {}
@@ -113,20 +114,20 @@ class Merger:
         if order is None:
             our_names, their_names = ([get_item_name(items[i]) for i in ids] for ids in (our_order, their_order))
             side = self._choose(Conflict(path, our_names, their_names, is_order=True))
-            order = our_order if side is Side.OURS else their_order
+            order = our_order if side is Side.LOCAL else their_order
         _insert_missing(order, their_ids)
         _insert_missing(order, our_ids)
         return [items[item_id] for item_id in order if items.get(item_id) is not None]
 
-    def _merge_item(self, base: Any, ours: Any, theirs: Any, path: Path) -> Any:
-        versions = (base, ours, theirs)
+    def _merge_item(self, base: Any, local: Any, remote: Any, path: Path) -> Any:
+        versions = (base, local, remote)
         if len({json.dumps(version, sort_keys=True) for version in versions}) == 3:
-            if ours is None or theirs is None:  # one side edited what the other removed
-                return self._resolve(Conflict(path, ours, theirs))
+            if local is None or remote is None:  # one side edited what the other removed
+                return self._resolve(Conflict(path, local, remote))
             if any(isinstance(version, dict) and "text" in version for version in versions):
                 # A string is shorthand for an item that has only a text.
-                base, ours, theirs = (item if isinstance(item, dict) else {"text": item} for item in versions)
-        return self.merge(base, ours, theirs, path)
+                base, local, remote = (item if isinstance(item, dict) else {"text": item} for item in versions)
+        return self.merge(base, local, remote, path)
 
 
 def _is_part_of(item: object, other: object) -> bool:
@@ -141,17 +142,17 @@ def _identify(matches: Mapping[int, int], length: int, first_new_id: int) -> lis
     return [base_indexes.get(index, first_new_id + index) for index in range(length)]
 
 
-def _combine_moves(ours: list[int], theirs: list[int]) -> list[int] | None:
+def _combine_moves(local: list[int], remote: list[int]) -> list[int] | None:
     """Return the order that reverses exactly the pairs that either side reversed, or None if there is none.
 
     Both lists hold the same IDs, which were in ascending order before.
     """
-    if ours == sorted(ours) or theirs == sorted(theirs):
-        return list(theirs if ours == sorted(ours) else ours)
-    our_rank, their_rank = ({item_id: rank for rank, item_id in enumerate(ids)} for ids in (ours, theirs))
-    ranks = dict.fromkeys(ours, 0)
-    for first in ours:
-        for second in (item_id for item_id in ours if item_id > first):
+    if local == sorted(local) or remote == sorted(remote):
+        return list(remote if local == sorted(local) else local)
+    our_rank, their_rank = ({item_id: rank for rank, item_id in enumerate(ids)} for ids in (local, remote))
+    ranks = dict.fromkeys(local, 0)
+    for first in local:
+        for second in (item_id for item_id in local if item_id > first):
             is_reversed = our_rank[second] < our_rank[first] or their_rank[second] < their_rank[first]
             ranks[first if is_reversed else second] += 1
     has_cycle = len(set(ranks.values())) < len(ranks)

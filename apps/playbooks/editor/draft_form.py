@@ -102,8 +102,8 @@ class DraftForm(MergingForm):
         """True if the saved draft has other people's changes that belong on this page."""
         if self.own_content == self.saved_content:
             return False
-        shown, saved = read_document(self.own_content), read_document(self.saved_content)
-        return not self.shown_fields or any(shown.get(name) != saved.get(name) for name in self.shown_fields)
+        own, saved = read_document(self.own_content), read_document(self.saved_content)
+        return not self.shown_fields or any(own.get(name) != saved.get(name) for name in self.shown_fields)
 
     def add_problems(self, problems: tuple[Problem, ...]) -> None:
         """Attach each problem to the nearest form field, or else to the form."""

@@ -50,9 +50,9 @@ def save(playbook: Playbook, *, by: Person, base: str, content: str, choices: Ma
     current = _get_content(playbook, draft)
     if current != base:
         revision = draft or playbook.published
-        ours = lifecycle.parse_content(content).content
+        local = lifecycle.parse_content(content).content
         content, conflicts = merging.merge_yaml(
-            base, ours, current, revision.authors if revision else {}, choices or {}
+            base, local, current, revision.authors if revision else {}, choices or {}
         )
         if conflicts:
             raise EditConflictError(merging.describe_conflicts(conflicts, by))

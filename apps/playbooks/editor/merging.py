@@ -26,15 +26,15 @@ UNLABELLED_FIELDS = frozenset({"with", "check", "items"})  # the editor shows on
 
 
 def merge_yaml(
-    base: str, ours: str, theirs: str, authors: Authors, choices: Mapping[str, Side]
+    base: str, local: str, remote: str, authors: Authors, choices: Mapping[str, Side]
 ) -> tuple[str, list[Conflict]]:
     """Return the merged YAML and the open conflicts. Raises `ApplicationError` if the changes are invalid together."""
     merger = Merger(choices, ATOMIC_FIELDS, authors)
-    document = merger.merge(read_document(base), read_document(ours), read_document(theirs))
+    document = merger.merge(read_document(base), read_document(local), read_document(remote))
     if merger.conflicts:
-        return theirs, merger.conflicts
+        return remote, merger.conflicts
     try:
-        content = _merge_lines(base, ours, theirs, document) or _write_document(base, ours, theirs, document)
+        content = _merge_lines(base, local, remote, document) or _write_document(base, local, remote, document)
         parse(content)
     except InvalidPlaybookError as error:
         raise ApplicationError(
@@ -44,20 +44,20 @@ def merge_yaml(
     return content, []
 
 
-def _merge_lines(base: str, ours: str, theirs: str, document: object) -> str:
+def _merge_lines(base: str, local: str, remote: str, document: object) -> str:
     """Return the line-by-line merge, which keeps both sides' comments and layout, if it yields `document`."""
     merger = Merger()
-    content = "\n".join(merger.merge(base.split("\n"), ours.split("\n"), theirs.split("\n")) or [])
+    content = "\n".join(merger.merge(base.split("\n"), local.split("\n"), remote.split("\n")) or [])
     with suppress(InvalidPlaybookError):
         if not merger.conflicts and read_document(content) == document:
             return content
     return ""
 
 
-def _write_document(base: str, ours: str, theirs: str, document: dict[str, object]) -> str:
+def _write_document(base: str, local: str, remote: str, document: dict[str, object]) -> str:
     """Write `document` into their YAML, or into ours if we changed comments, and add the other side's new comments."""
     base_comments = set(COMMENT_RE.findall(base))
-    target, other = (theirs, ours) if set(COMMENT_RE.findall(ours)) == base_comments else (ours, theirs)
+    target, other = (remote, local) if set(COMMENT_RE.findall(local)) == base_comments else (local, remote)
     fields = dict.fromkeys(read_document(target)) | document
     steps = fields.pop("steps")
     content = set_steps(set_fields(target, fields), steps if isinstance(steps, list) else [])
@@ -73,8 +73,8 @@ def describe_conflicts(conflicts: Sequence[Conflict], viewer: Person) -> list[Co
         ConflictRow(
             key=conflict.key,
             label=_describe_path(conflict),
-            ours=_format_value(conflict.ours, str(conflict.path[-1]), role_names),
-            theirs=_format_value(conflict.theirs, str(conflict.path[-1]), role_names),
+            local=_format_value(conflict.local, str(conflict.path[-1]), role_names),
+            remote=_format_value(conflict.remote, str(conflict.path[-1]), role_names),
             author=names.get(conflict.author_id, ""),
             is_own=conflict.author_id == str(viewer.pk),
         )

@@ -21,6 +21,7 @@ from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import build_field, with_current_values
 from apps.playbooks.editor.sections import EditorSection
+from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path, join_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
@@ -110,8 +111,8 @@ class DynamicForm(DraftForm):
         for name, control in self.fields.items():
             # Checkboxes are posted in page order. Keep the author's, because it is part of the content hash.
             if isinstance(control, forms.MultipleChoiceField) and (checked := cleaned_data.get(name)):
-                kept = [value for value in control.initial or () if value in checked]
-                cleaned_data[name] = kept + [value for value in checked if value not in kept]
+                still_checked = [value for value in control.initial or () if value in checked]
+                cleaned_data[name] = still_checked + [value for value in checked if value not in still_checked]
         for prefix in self.rule_prefixes:
             requires_approval = cleaned_data.get(f"{prefix}-who") in ("all", "any")
             if requires_approval and cleaned_data.get(f"{prefix}-voters") == []:
@@ -239,8 +240,7 @@ class DynamicForm(DraftForm):
         return [row[node.spec.short] if list(row) == [node.spec.short] else row for row in values] or None
 
     def _list_item_texts(self) -> set[str]:
-        checklists = [*self.definition.checklists, *self.definition.verification]
-        return {item.text.strip() for checklist in checklists for item in checklist.items}
+        return {item.text.strip() for _, item in iter_checklist_items(self.definition)}
 
     def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, object] | None:
         """Convert the form's approval mode, roles and options back to an approval rule."""

@@ -107,10 +107,10 @@ class StepForm(DynamicForm):
         if "use" in check:
             self._add_parameters(check["use"], check.get("with") or {})
         specs = get_step_specs()["check"].fields
-        shown = [
+        check_specs = [
             spec for spec in specs if spec.name in names or (spec.name in HTTP_CHECK_FIELDS and "use" not in check)
         ]
-        self.check_layout = self.add_fields(shown, check)
+        self.check_layout = self.add_fields(check_specs, check)
 
     def _add_parameters(self, use: str, values: Mapping[str, object]) -> None:
         """Add a field for each declared parameter, then for any other that the step passes."""
@@ -201,5 +201,5 @@ def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:
 
 def _is_edited(field: forms.BoundField) -> bool:
     """Compare the text that was shown with the text that was posted, so that an untouched value keeps its type."""
-    shown = field.field.prepare_value(field.initial)
-    return str("" if shown is None else shown).strip() != str(field.data or "").replace("\r\n", "\n").strip()
+    initial = field.field.prepare_value(field.initial)
+    return str("" if initial is None else initial).strip() != str(field.data or "").replace("\r\n", "\n").strip()

@@ -145,14 +145,14 @@ def test_interleaved_edits_are_saved_or_shown_in_a_conflict(rae, kim, seed):
             pages[person] = open_page(person, f"steps/{rng.randint(1, 2)}/")
             continue
 
-        shown = page.text if page.response.status_code == 409 else ""
-        if shown:
-            assert operation != "edit" or value in shown
+        conflict_text = page.text if page.response.status_code == 409 else ""
+        if conflict_text:
+            assert operation != "edit" or value in conflict_text
             page.keep(rng.choice(["ours", "theirs"]))
         assert page.response.status_code == 200
         content = read_content()
-        assert shown or operation != "edit" or value in content
-        assert shown or operation != "remove" or name not in [step.name for step in read_draft().steps]
+        assert conflict_text or operation != "edit" or value in content
+        assert conflict_text or operation != "remove" or name not in [step.name for step in read_draft().steps]
         lost = {earlier for earlier in expected if earlier not in content}
-        assert all(earlier in shown or (earlier in seen and operation != "move") for earlier in lost)
+        assert all(earlier in conflict_text or (earlier in seen and operation != "move") for earlier in lost)
         expected = {earlier for earlier in {*expected, value} if earlier in content}
