@@ -47,12 +47,12 @@ class Describer:
         elif isinstance(group, CheckStep):
             leading, replaced = self.list_fields(f"{path}.check", group.check), {"check"}
         elif isinstance(group, ActionStep):
-            leading, replaced = _list_provider_fields(group), {"role", "action", "parameters"}
+            leading, replaced = list_provider_fields(group), {"role", "action", "parameters"}
         elif isinstance(group, Check):
-            leading, replaced = _list_provider_fields(group), {"role", "name", "parameters"}
+            leading, replaced = list_provider_fields(group), {"role", "name", "parameters"}
             values |= {"method": "" if group.use else group.method, "holds_minutes": group.holds_minutes or None}
         elif isinstance(group, Trigger):
-            leading, replaced = _list_provider_fields(group), {"use", "parameters"}
+            leading, replaced = list_provider_fields(group), {"use", "parameters"}
         elif isinstance(group, Approvals):
             approvers = Approvals(group.all_of, group.any_of, group.needed)
             leading = {"approvers": Field("Approvers", approvers, format_approvers(group, self.role_names))}
@@ -97,14 +97,14 @@ class Describer:
             return self.role_names.get(value) or format_slug(value)
         if isinstance(value, StrEnum) or name == "when":
             return get_choice_label(value)
-        return format_slug(value) if name in SLUG_FIELDS else _format_literal(value)
+        return format_slug(value) if name in SLUG_FIELDS else format_literal(value)
 
 
 def format_slug(slug: str) -> str:
     return slug.replace("-", " ").replace("_", " ").capitalize()
 
 
-def _list_provider_fields(caller: ActionStep | Check | Trigger) -> dict[str, Field]:
+def list_provider_fields(caller: ActionStep | Check | Trigger) -> dict[str, Field]:
     """Return the action or check that `caller` uses and its parameters, under the titles that providers give them."""
     catalogue = get_installed_catalogue()
     if isinstance(caller, ActionStep):
@@ -117,17 +117,17 @@ def _list_provider_fields(caller: ActionStep | Check | Trigger) -> dict[str, Fie
     titles = {parameter.name: parameter.title for _, parameters in reversed(offers) for parameter in parameters}
     for name, value in caller.parameters.items():
         label = titles.get(match_name(name, titles)) or format_slug(name)
-        provider_fields[f"with.{name}"] = Field(label, value, _format_literal(value))
+        provider_fields[f"with.{name}"] = Field(label, value, format_literal(value))
     return provider_fields
 
 
-def _format_literal(value: object, *, is_nested: bool = False) -> str:
+def format_literal(value: object, *, is_nested: bool = False) -> str:
     if isinstance(value, bool):
         return "Yes" if value else "No"
     if isinstance(value, Mapping):
-        text = ", ".join(f"{name}: {_format_literal(child, is_nested=True)}" for name, child in value.items())
+        text = ", ".join(f"{name}: {format_literal(child, is_nested=True)}" for name, child in value.items())
     elif isinstance(value, list | tuple):
-        text = ", ".join(_format_literal(child, is_nested=True) for child in value)
+        text = ", ".join(format_literal(child, is_nested=True) for child in value)
     else:
         return "empty" if value in (None, "") else str(value)
     return f"({text})" if text and is_nested else text or "empty"

@@ -22,8 +22,7 @@ from apps.playbooks.definition.playbook import (
     Trigger,
 )
 from apps.playbooks.file_format.difference import Change, Difference
-from apps.playbooks.file_format.difference_fields import format_approvers
-from apps.playbooks.file_format.writer import serialize_step
+from apps.playbooks.file_format.difference_fields import format_approvers, format_literal, list_provider_fields
 from apps.playbooks.linter.destructive_steps import is_destructive
 from rollback_portal.sdk.aliases import match_keys
 
@@ -138,21 +137,15 @@ def _describe_provider_check(check: Check, catalogue: Catalogue) -> str:
 
 
 def _get_step_details(step: Step) -> list[tuple[str, str]]:
-    """Return the step's settings as (label, text) pairs."""
-    if isinstance(step, CheckStep):
-        is_provider_check = bool(step.check.use)
-        return [("Check" if is_provider_check else "URL", describe_check(step.check))]
+    """Return the step's settings as (label, text) pairs. Parameters have the titles that the editor shows."""
     if isinstance(step, HumanStep):
         return [("Changes", step.changes), ("Expected result", step.expect)]
-    parameters = serialize_step(step).get("with", {})
-    return [(name.replace("_", " ").capitalize(), _format_parameter(value)) for name, value in parameters.items()]
-
-
-def _format_parameter(value: object) -> str:
-    """Format a parameter value for display: "task: rollback, migration: {inputs.migration}"."""
-    if isinstance(value, Mapping):
-        return ", ".join(f"{name}: {_format_parameter(child)}" for name, child in value.items())
-    return ", ".join(map(_format_parameter, value)) if isinstance(value, (list, tuple)) else str(value)
+    if not isinstance(step, ActionStep | CheckStep):
+        return []
+    if isinstance(step, CheckStep) and not step.check.use:
+        return [("URL", _describe_http_check(step.check))]
+    fields = list_provider_fields(step.check if isinstance(step, CheckStep) else step)
+    return [(field.label, field.text or "") for name, field in fields.items() if name != "use"]
 
 
 def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tuple[str, str]]:
@@ -162,24 +155,13 @@ def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tup
     return [("Required approvers", format_approvers(step.approvals, role_names) + deadline)]
 
 
-def describe_check(check: Check) -> str:
-    """Describe the target and expected result of a provider's check (named by `check.use`) or of an HTTP check."""
-    if check.use:
-        parameters = []
-        for name, value in check.parameters.items():
-            label = name.replace("_", " ")
-            parameters.append(f"{label} {_format_parameter(value)}")
-        description = check.use
-        if parameters:
-            description += " with " + "; ".join(parameters)
-        return f"{description}, must pass within {check.within_seconds}s"
-
+def _describe_http_check(check: Check) -> str:
     expectations = [f"status {check.status}" if check.status else "any 2xx status"]
     if check.contains:
         expectations.append(f"“{check.contains}” in the response")
     expectations += [f"{name}: {value}" for name, value in check.header.items()]
     if check.json:
-        expectations.append(f"JSON fields {_format_parameter(check.json)}")
+        expectations.append(f"JSON fields {format_literal(check.json)}")
     target = check.path or check.url
     return f"{target}, expects {', '.join(expectations)} within {check.within_seconds}s"
 

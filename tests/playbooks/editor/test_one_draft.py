@@ -5,9 +5,12 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.playbooks import events
+from apps.accounts import grants
+from apps.accounts.permission_codes import EDIT_PLAYBOOKS, SEE_INTERNAL
+from apps.playbooks import events, library, lifecycle, review
 from apps.playbooks.editor import sections
 from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, has_draft, open_page, read_content, read_draft
 
@@ -96,3 +99,33 @@ def test_examples_and_instructions_of_a_new_step(rae):
     assert page.type({"name": "Call"}) == page.type({"name": "Call support"}) == 200
     assert read_draft().steps[4].instructions == "Call support"
     assert read_content().startswith(CONTENT[: CONTENT.index("messages:")])
+
+
+def test_only_a_change_withdraws_the_review(rae, kim, playbook):
+    open_page(rae, "sections/about/").type({"reviewers": ["reliability-partner"]})
+    draft = lifecycle.publish(library.find_latest_draft(playbook), by=rae, comment="Add a reviewer.")
+    page = open_page(kim, "steps/2/")
+    assert "Any change withdraws the review request" in page.text
+    assert page.press(operation="dry_run") == 200
+    assert review.get_open_requests(draft).exists()
+    assert open_page(kim, "steps/2/").type({"with-prefix": "asset:"}) == 200
+    assert not review.get_open_requests(draft).exists()
+
+
+def test_editor_without_the_publish_permission_can_only_review_changes(mavericks):
+    role = RoleFactory(organisation=mavericks, slug="writer", permission_codes=[EDIT_PLAYBOOKS, SEE_INTERNAL])
+    role.group = grants.create_group(role)
+    role.save()
+    grants.sync_permissions([role])
+    page = open_page(PersonFactory(organisation=mavericks, roles=["writer"]), "steps/2/")
+    assert "Review and publish" not in page.text
+    assert page.fill({"with-prefix": "asset:"}).press(operation="publish") == 200
+    assert "Prefix changed" in page.text
+    assert page.client.post(f"{page.url}publication/", {"comment": "Assets."}).status_code == 403
+
+
+def test_crlf_and_deprecated_names_are_edited_in_place(rae):
+    legacy = CONTENT.replace("manual:", "human:").replace("\n", "\r\n")
+    assert open_page(rae).type({"content": legacy}) == 200
+    assert open_page(rae, "steps/1/").type({"human": "Call them."}) == 200
+    assert read_content() == CONTENT.replace("Post in the support channel.", "Call them.")
