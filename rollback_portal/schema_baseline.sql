@@ -8966,7 +8966,6 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('playbooks', '0010_organisation_playbooks', now()),
     ('playbooks', '0011_playbook_file_deleted_at', now()),
     ('playbooks', '0012_revision_authors', now()),
-    ('playbooks', '0013_remove_autosaved_form', now()),
     ('postmortems', '0001_postmortems', now()),
     ('postmortems', '0002_standard_names', now()),
     ('postmortems', '0003_rename_constraints', now()),

@@ -47,9 +47,8 @@ def vacuum_periodically() -> None:
 
 @cache
 def list_tables() -> list[str]:
-    """Return the quoted names of all tables, excluding STATIC_TABLES."""
+    """Return the quoted names of the models' tables, excluding STATIC_TABLES."""
     tables = set(connection.introspection.django_table_names(only_existing=True, include_views=False)) - STATIC_TABLES
-    tables.add("playbooks_unsaved")  # has no model
     return [connection.ops.quote_name(table) for table in sorted(tables)]
 
 

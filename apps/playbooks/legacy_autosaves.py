@@ -1,7 +1,4 @@
-"""Moves the private autosaves of version 0.6.0 and earlier, which are raw form posts, into drafts.
-
-Their table has no model. It remains so that the previous version can run during an upgrade.
-"""
+"""Moves the private autosaves of version 0.6.0 and earlier, which are raw form posts, into drafts."""
 
 from __future__ import annotations
 
@@ -12,11 +9,10 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
-from datetime import datetime
 from difflib import unified_diff
 from uuid import UUID
 
-from django.db import connection, transaction
+from django.db import transaction
 from django.http import QueryDict
 
 from apps.accounts.models import Person
@@ -31,7 +27,7 @@ from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.git.sources import find_source
-from apps.playbooks.models import Playbook
+from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.writer import emit
 from apps.timeline.audit_log import SYSTEM
@@ -56,21 +52,6 @@ HOLDING_STEP = {
 
 
 @dataclass(frozen=True)
-class Autosave:
-    """`page` is `text`, `parts/<section>` or `steps/<hash of the step>`. A new playbook has no `playbook`."""
-
-    id: UUID
-    author: Person
-    playbook: Playbook | None
-    page: str
-    fields: dict[str, list[str]]
-    saved_at: datetime
-
-    def get(self, name: str) -> str:
-        return "".join(self.fields.get(name, ())).replace("\r\n", "\n")
-
-
-@dataclass(frozen=True)
 class Edit:
     """The change from `base` to `content`. Invalid form input has `values` instead, as lines of text."""
 
@@ -85,32 +66,23 @@ class Edit:
 
 
 def delete_for_person(person: Person) -> None:
-    with connection.cursor() as cursor:
-        cursor.execute("DELETE FROM playbooks_unsaved WHERE person_id = %s", [person.pk])
+    AutosavedForm.objects.filter(person=person).delete()
 
 
 def migrate_all() -> None:
     """Move every autosave into a draft and delete it. One that fails is logged, and kept for the next call."""
-    with connection.cursor() as cursor:
-        cursor.execute(
-            "SELECT id, person_id, playbook_id, place, fields::text, kept_at FROM playbooks_unsaved ORDER BY kept_at"
-        )
-        rows = cursor.fetchall()
     # Read all rows first, so that saving one does not make the next look stale.
-    edits: list[tuple[Autosave, Edit]] = []
-    for row_id, person_id, playbook_id, page, fields, saved_at in rows:
-        with _isolate_failure(row_id):
-            playbook = Playbook.objects.get(pk=playbook_id) if playbook_id else None
-            autosave = Autosave(row_id, Person.objects.get(pk=person_id), playbook, page, json.loads(fields), saved_at)
-            edit = _read_form(autosave, playbook) if playbook and page != "text" else _read_yaml(autosave)
+    edits: list[tuple[AutosavedForm, Edit]] = []
+    for autosave in AutosavedForm.objects.select_related("person", "playbook").order_by("saved_at"):
+        with _isolate_failure(autosave.pk):
+            playbook = autosave.playbook
+            edit = _read_form(autosave, playbook) if playbook and autosave.page != "text" else _read_yaml(autosave)
             edits.append((autosave, edit))
     for autosave, edit in edits:
-        with _isolate_failure(autosave.id), connection.cursor() as cursor:
+        with _isolate_failure(autosave.pk):
             # The previous version may have saved or replaced the row since it was read.
-            cursor.execute(
-                "DELETE FROM playbooks_unsaved WHERE id = %s AND kept_at = %s", [autosave.id, autosave.saved_at]
-            )
-            if cursor.rowcount and edit.describe():
+            deleted_count, _ = AutosavedForm.objects.filter(pk=autosave.pk, saved_at=autosave.saved_at).delete()
+            if deleted_count and edit.describe():
                 _save(autosave, edit)
 
 
@@ -123,7 +95,7 @@ def _isolate_failure(row_id: UUID) -> Iterator[None]:
         logger.warning("Row %s of playbooks_unsaved was not migrated: %s", row_id, type(error).__name__)
 
 
-def _read_yaml(autosave: Autosave) -> Edit:
+def _read_yaml(autosave: AutosavedForm) -> Edit:
     playbook, content = autosave.playbook, autosave.get("content")
     saved_texts = [*_list_versions(playbook), *playbook.revisions.values_list("content", flat=True)] if playbook else []
     if content.strip() in map(str.strip, ["", drafts.STARTER_PLAYBOOK, *saved_texts]):
@@ -136,7 +108,7 @@ def _read_yaml(autosave: Autosave) -> Edit:
     return Edit(standardise_text(base.content) if base else saved_texts[0], content)
 
 
-def _read_form(autosave: Autosave, playbook: Playbook) -> Edit:
+def _read_form(autosave: AutosavedForm, playbook: Playbook) -> Edit:
     """Compare the input with the latest version that it could have been entered on, or else with the draft."""
     versions = _list_versions(playbook)
     matches = (_bind(autosave, playbook, base, match_digest=True) for base in versions)
@@ -154,7 +126,7 @@ def _read_form(autosave: Autosave, playbook: Playbook) -> Edit:
     return Edit(values=tuple(f"{name}: {', '.join(autosave.fields.get(name, ()))}" for name in sorted(names)))
 
 
-def _bind(autosave: Autosave, playbook: Playbook, base: str, *, match_digest: bool) -> DraftForm | None:
+def _bind(autosave: AutosavedForm, playbook: Playbook, base: str, *, match_digest: bool) -> DraftForm | None:
     """Return today's form for the page on `base`. With `match_digest`, only if `base` has what the page showed."""
     data = QueryDict(mutable=True)
     # Forms read rows in the order posted, which jsonb does not keep.
@@ -207,7 +179,7 @@ def _hash(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def _has_current_version(autosave: Autosave, playbook: Playbook) -> bool:
+def _has_current_version(autosave: AutosavedForm, playbook: Playbook) -> bool:
     draft = library.find_latest_draft(playbook)
     latest = draft or playbook.published
     if latest and latest.created_at > autosave.saved_at:  # a discarded draft's number is used again
@@ -216,7 +188,7 @@ def _has_current_version(autosave: Autosave, playbook: Playbook) -> bool:
     return (autosave.get("number"), autosave.get("edits")) == version
 
 
-def _is_stale_step(autosave: Autosave, playbook: Playbook) -> bool:
+def _is_stale_step(autosave: AutosavedForm, playbook: Playbook) -> bool:
     """A step was hashed on autosave, so the hash misses a change that was saved while its page was open."""
     if not autosave.page.startswith("steps/") or _has_current_version(autosave, playbook):
         return False
@@ -229,9 +201,9 @@ def _may_change(playbook: Playbook) -> bool:
     return not (playbook.retired_at or find_source(playbook) or (draft and review.get_open_requests(draft).exists()))
 
 
-def _save(autosave: Autosave, edit: Edit) -> None:
+def _save(autosave: AutosavedForm, edit: Edit) -> None:
     """Apply the edit, or else append it as comments to the playbook's draft, or else to a separate draft."""
-    author = autosave.author
+    author = autosave.person
     playbook = lifecycle.lock_playbook(autosave.playbook) if autosave.playbook else None
     with suppress(ApplicationError, InvalidPlaybookError):  # invalid, in conflict, or the author may no longer edit
         if edit.is_applicable and playbook is None:

@@ -168,3 +168,28 @@ class GitSource(OrganisationRow):
         else:
             view = "blob"
         return f"{self.repository}/{view}/{self.commit}/{quote(self.path)}"
+
+
+class AutosavedForm(OrganisationRow):
+    """Editor input that version 0.6.0 or earlier stored outside the draft. See `legacy_autosaves`, which empties it.
+
+    The table remains so that such a version can run during an upgrade. `page` is `text`, `parts/<section>` or
+    `steps/<hash of the step>`. `playbook` is null for a playbook that does not exist yet.
+    """
+
+    playbook = TenantForeignKey(Playbook, null=True, related_name="+", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="+", on_delete=models.CASCADE)
+    page = models.CharField(max_length=60, db_column="place")
+    fields = models.JSONField()
+    saved_at = models.DateTimeField(auto_now=True, db_column="kept_at")
+
+    class Meta:
+        db_table = "playbooks_unsaved"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["person", "playbook", "page"], name="one_autosaved_form_per_page", nulls_distinct=False
+            )
+        ]
+
+    def get(self, name: str) -> str:
+        return "".join(self.fields.get(name, ())).replace("\r\n", "\n")

@@ -67,7 +67,7 @@ EXEMPT_FIELDS = {
     "TimelineFilterForm.group": "the API returns the whole timeline",
     "ComposerForm.audience": "combines the operations for notes and updates",
     "MessageForm.audience": "the API edits message templates as part of a playbook's YAML",
-    "OperationForm.operation": "the button that submitted the message template editor",
+    "StarterForm.starting_point": "the API creates a playbook from its YAML",
     "DetailsForm.time_zone": "profile page only",
     "NotificationSettingsForm.channels": "profile page only",
     "ConnectionRoleForm.role": "initial setup only",

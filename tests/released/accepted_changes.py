@@ -56,8 +56,6 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
     **{f"{field} is now an enum": "other values were always rejected" for field in DOCUMENTED_ENUMS},
     **{f"{field} is now an enum": "an unknown kind bypassed the production safeguards" for field in ENVIRONMENT_KINDS},
     **dict.fromkeys(MISDOCUMENTED_BODIES, "the operation is unchanged; its documentation was wrong"),
-    "tables: playbooks_unsaved was removed": "only its model was; the table remains for the previous version",
-    "subject_kinds: unsaved (playbooks_unsaved) was removed": "no event or approval request had this subject",
 }
 
 

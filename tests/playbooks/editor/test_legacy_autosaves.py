@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import json
-from uuid import uuid4
-
 import pytest
-from django.db import connection
 from django.utils import timezone
 
 from apps.accounts.people.erasure import erase
 from apps.playbooks import library, lifecycle, review
 from apps.playbooks.editor import drafts
 from apps.playbooks.legacy_autosaves import migrate_all
-from apps.playbooks.models import GitSource, Playbook, Revision
+from apps.playbooks.models import AutosavedForm, GitSource, Playbook, Revision
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
@@ -65,26 +61,9 @@ PAGES = {  # the untouched form, and a field to change
 
 def store(person, playbook, page, fields):
     posted = fields and {name: [value] if isinstance(value, str) else value for name, value in fields.items()}
-    with connection.cursor() as cursor:
-        cursor.execute(
-            "INSERT INTO playbooks_unsaved (id, organisation_id, person_id, playbook_id, place, fields, kept_at)"
-            " VALUES (%s, %s, %s, %s, %s, %s, %s)",
-            [
-                uuid4(),
-                person.organisation_id,
-                person.pk,
-                playbook and playbook.pk,
-                page,
-                json.dumps(posted),
-                timezone.now(),
-            ],
-        )
-
-
-def count_rows():
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT count(*) FROM playbooks_unsaved")
-        return cursor.fetchone()[0]
+    AutosavedForm.objects.create(
+        organisation=person.organisation, person=person, playbook=playbook, page=page, fields=posted or "unreadable"
+    )
 
 
 def read_separate_draft():
@@ -95,7 +74,7 @@ def read_separate_draft():
 def test_only_changed_input_starts_a_draft(playbook, kim, page, fields, changed_field):
     store(kim, playbook, page, fields)
     migrate_all()
-    assert (has_draft(), count_rows()) == (False, 0)
+    assert (has_draft(), AutosavedForm.objects.count()) == (False, 0)
 
     value = CONTENT.replace("share:", "typed") if page == "text" else "typed"
     store(kim, playbook, page, fields | {changed_field: value})
@@ -104,7 +83,7 @@ def test_only_changed_input_starts_a_draft(playbook, kim, page, fields, changed_
     draft = library.find_latest_draft(playbook)
     assert "typed" in repr(read_draft())
     assert [item.text for item in read_draft().checklists[0].items][:2] == ["Sign in", "Open a share link"]
-    assert (draft.created_by, draft.edits, count_rows()) == (kim, 0, 0)
+    assert (draft.created_by, draft.edits, AutosavedForm.objects.count()) == (kim, 0, 0)
     assert Event.objects.filter(kind="playbook.drafted", actor_id=kim.pk).count() == 1
 
 
@@ -142,7 +121,7 @@ def test_invalid_or_stale_input_becomes_comments(playbook, kim, page, fields):
     draft = library.find_latest_draft(playbook)
     assert draft.content_hash == Playbook.objects.get(pk=playbook.pk).published.content_hash
     assert "typed" in draft.content.removeprefix(CONTENT)
-    assert count_rows() == 0
+    assert AutosavedForm.objects.count() == 0
 
 
 def test_input_of_former_editor_becomes_comments(playbook, ivo):
@@ -190,6 +169,6 @@ def test_unreadable_row_remains_until_its_author_is_erased(playbook, kim, ada):
     store(kim, playbook, "text", [])
     store(kim, playbook, "parts/about", ABOUT | {"summary": "typed"})
     migrate_all()
-    assert (read_draft().summary, count_rows()) == ("typed", 1)
+    assert (read_draft().summary, AutosavedForm.objects.count()) == ("typed", 1)
     erase(kim, by=ada)
-    assert count_rows() == 0
+    assert AutosavedForm.objects.count() == 0
