@@ -12,6 +12,11 @@ DROP_TIMEOUT_SECONDS = 60.0
 TERMINATE_OWN_SESSIONS_SQL = """
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = %s AND pg_has_role(usesysid, 'USAGE')
 """
+# DROP DATABASE waits for every backend of the server, and one that is blocked sending notifications never answers.
+TERMINATE_BLOCKED_LISTENERS_SQL = """
+SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+WHERE wait_event = 'ClientWrite' AND query LIKE 'LISTEN %' AND pg_has_role(usesysid, 'USAGE')
+"""
 
 
 def drop_database(connection: psycopg.Connection[Any], name: str) -> None:
@@ -24,6 +29,7 @@ def drop_database(connection: psycopg.Connection[Any], name: str) -> None:
     deadline = time.monotonic() + DROP_TIMEOUT_SECONDS
     while True:
         connection.execute(TERMINATE_OWN_SESSIONS_SQL, [name])
+        connection.execute(TERMINATE_BLOCKED_LISTENERS_SQL)
         try:
             connection.execute(sql.SQL("DROP DATABASE IF EXISTS {}").format(sql.Identifier(name)))
         except psycopg.errors.ObjectInUse:

@@ -199,12 +199,15 @@ class Hub:
         """Wake the dispatcher on each Postgres notification of new events, and reconnect after an error."""
         while True:
             try:
-                async with await _open_listen_connection() as listen_connection:
+                listen_connection = await _open_listen_connection()
+                try:
                     await listen_connection.execute("LISTEN timeline")
                     for organisation_id in list(self.viewers):
                         self.wake(organisation_id)  # catch up on missed notifications
                     async for notification in listen_connection.notifies():
                         self.wake(UUID(notification.payload))
+                finally:  # `async with` rolls back first, and leaves the connection open if that is cancelled
+                    await listen_connection.close()
             except (psycopg.Error, OSError, ValueError) as error:  # streams fall back to polling meanwhile
                 log_database_error(logger, error, "Listening for new events")
                 await asyncio.sleep(1)
