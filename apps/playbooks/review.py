@@ -99,12 +99,6 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
     return approval_request
 
 
-def needs_review(content: str, playbook: Playbook, *, by: Person) -> bool:
-    """Return True if publishing this content would need approval from others."""
-    revision = Revision(playbook=playbook, content=content)
-    return not _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by).needs_no_approval
-
-
 def preview_review(revision: Revision, *, by: Person) -> dict[str, object] | None:
     """Return the approval card that publishing the draft would need, or None if it needs no approval."""
     playbook = revision.playbook

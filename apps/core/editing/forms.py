@@ -91,9 +91,9 @@ def is_restore(request: HttpRequest) -> bool:
 
 
 def render_autosave(request: HttpRequest, form: MergingForm, *, url: str, is_outdated: bool) -> HttpResponse:
-    """Answer an autosave with the form's state. `url` is the page that now shows what the form edits.
+    """Respond to an autosave with the form's state. `url` is the page that now shows what the form edits.
 
-    `is_outdated` says that the stored version has other people's changes, which the form does not show.
+    `is_outdated` is True if the stored version has other people's changes, which the form does not show.
     """
     context = {"form": form, "page_url": url, "is_outdated": is_outdated}
     return render(request, "parts/_autosave.html", context, status=form.http_status)
