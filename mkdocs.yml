@@ -8,6 +8,7 @@ strict: true
 hooks:
   - docs/site_hooks.py
 watch:
+  - CHANGELOG.md
   - CONTRIBUTING.md
   - STYLE.md
   - apps/providers/adapters
@@ -57,74 +58,74 @@ markdown_extensions:
 
 nav:
   - Home: index.md
-  - Tutorial: tutorial.md
-  - Concepts: concepts.md
+  - Tutorial: start/tutorial.md
+  - Concepts: start/concepts.md
   - How-to guides:
       - Installation:
-          - how-to/install.md
-          - how-to/demo.md
-          - how-to/docker-compose.md
-          - how-to/kubernetes.md
-          - how-to/reverse-proxy.md
-          - how-to/multiple-machines.md
+          - administer/install.md
+          - start/demo.md
+          - administer/docker-compose.md
+          - administer/kubernetes.md
+          - administer/reverse-proxy.md
+          - administer/multiple-machines.md
       - Your own servers:
-          - how-to/own-server.md
-          - how-to/runners.md
+          - start/own-server.md
+          - configure/runners.md
       - Setup:
-          - how-to/connect-a-provider.md
-          - how-to/event-webhooks.md
-          - how-to/single-sign-on.md
-          - how-to/scim.md
-          - how-to/manage-users.md
-          - how-to/notifications.md
-          - how-to/paging.md
-          - how-to/import-data.md
-          - how-to/rename-and-archive.md
-          - how-to/deploy-gate.md
-          - how-to/schedule-freezes.md
-          - how-to/version-endpoint.md
-          - how-to/synthetic-checks.md
-          - how-to/verify-releases.md
-          - how-to/readiness.md
-          - how-to/status-page.md
+          - configure/connect-a-provider.md
+          - configure/event-webhooks.md
+          - administer/single-sign-on.md
+          - administer/scim.md
+          - administer/manage-users.md
+          - configure/notifications.md
+          - configure/paging.md
+          - administer/import-data.md
+          - configure/services.md
+          - configure/deploy-gate.md
+          - configure/schedule-freezes.md
+          - configure/version-endpoint.md
+          - configure/synthetic-checks.md
+          - configure/verify-releases.md
+          - configure/readiness.md
+          - configure/status-page.md
       - Playbooks:
-          - how-to/write-a-playbook.md
-          - how-to/import-a-runbook.md
-          - how-to/playbooks-in-git.md
-          - how-to/automatic-rollbacks.md
-          - how-to/unattended-drills.md
+          - configure/write-a-playbook.md
+          - configure/import-a-runbook.md
+          - configure/playbooks-in-git.md
+          - configure/automatic-rollbacks.md
+          - configure/unattended-drills.md
       - Incidents:
-          - how-to/review-alerts.md
-          - how-to/connect-an-assistant.md
-          - how-to/affected-environments.md
-          - how-to/roll-back-a-migration.md
-          - how-to/roll-back.md
-          - how-to/other-fixes.md
-          - how-to/coordinated-rollback.md
-          - how-to/hand-control-back-to-git.md
-          - how-to/stopped-rollback.md
-          - how-to/portal-outage.md
-          - how-to/correct-an-incident.md
-          - how-to/post-mortems.md
+          - configure/review-alerts.md
+          - configure/connect-an-assistant.md
+          - respond/affected-environments.md
+          - respond/roll-back-a-migration.md
+          - respond/roll-back.md
+          - respond/other-fixes.md
+          - respond/coordinated-rollback.md
+          - respond/deploy-the-fix.md
+          - respond/stopped-rollback.md
+          - respond/portal-outage.md
+          - respond/correct-an-incident.md
+          - respond/post-mortems.md
       - Operating the portal:
-          - how-to/monitoring.md
-          - how-to/backup-and-restore.md
-          - how-to/upgrade.md
-          - how-to/rotate-keys.md
-          - how-to/verify-the-audit-log.md
-          - how-to/erase-a-user.md
+          - administer/monitoring.md
+          - administer/backup-and-restore.md
+          - administer/upgrade.md
+          - administer/rotate-keys.md
+          - administer/verify-the-audit-log.md
+          - administer/erase-a-user.md
   - Providers: []  # filled by docs/site_hooks.py
   - Reference:
       - reference/features.md
       - Playbooks:
           - reference/playbooks.md
           - reference/playbook-steps.md
-          - reference/effects.md
+          - behaviour/effects.md
           - reference/playbook-triggers.md
           - reference/playbook-linter.md
           - reference/playbook-example.md
           - reference/recognised-commands.md
-      - reference/approval-rules.md
+      - behaviour/approval-rules.md
       - API:
           - reference/api.md
           - reference/api-example.md
@@ -135,22 +136,22 @@ nav:
       - reference/cli.md
       - reference/commands.md
       - reference/settings.md
-      - reference/release-matrix.md
-      - reference/metrics.md
-      - reference/alert-handling.md
+      - behaviour/release-matrix.md
+      - behaviour/metrics.md
+      - behaviour/alert-handling.md
       - reference/events.md
-      - reference/releases.md
-      - reference/readiness.md
-      - reference/health.md
-      - reference/incident-causes.md
-      - reference/rollback-targets.md
-      - reference/schema-changes.md
-      - reference/code-changes.md
-      - reference/audit-log.md
+      - behaviour/releases.md
+      - behaviour/readiness.md
+      - behaviour/health.md
+      - behaviour/incidents.md
+      - behaviour/rollback-targets.md
+      - behaviour/schema-changes.md
+      - behaviour/code-changes.md
+      - behaviour/audit-log.md
       - reference/security.md
       - reference/benchmarks.md
       - Compatibility:
-          - reference/version-notes.md
+          - changelog.md
           - reference/deprecations.md
           - reference/deprecated-api.md
           - reference/deprecated-urls.md

@@ -6,7 +6,7 @@
 #       static_configs: [{targets: ["portal.example:443"]}]
 #       scheme: https
 #
-# With several web processes, scrape each one directly: see docs/how-to/monitoring.md.
+# With several web processes, scrape each one directly: see docs/administer/monitoring.md.
 groups:
   - name: rollback-portal
     rules:

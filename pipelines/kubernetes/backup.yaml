@@ -1,5 +1,5 @@
 # A daily backup to a separate volume. The files contain the encryption keys: use an encrypted storage class, and copy
-# them off the cluster. See docs/how-to/backup-and-restore.md.
+# them off the cluster. See docs/administer/backup-and-restore.md.
 apiVersion: batch/v1
 kind: CronJob
 metadata: {name: rollback-portal-backup}

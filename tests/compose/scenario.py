@@ -171,6 +171,8 @@ def _read_simulator(stack: Stack, path: str) -> Any:
 
 
 def _find_documented_script(command: str) -> str:
-    blocks = re.findall(r"^```sh\n(.*?)^```$", read_document("how-to/backup-and-restore.md"), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(
+        r"^```sh\n(.*?)^```$", read_document("administer/backup-and-restore.md"), re.MULTILINE | re.DOTALL
+    )
     (script,) = (block for block in blocks if "docker compose" in block and command in block)
     return script

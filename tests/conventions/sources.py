@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
-DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "STYLE.md", *sorted(DOCS.rglob("*.md")))
+DOCUMENTS = (*sorted(ROOT.glob("*.md")), *sorted(DOCS.rglob("*.md")))
 EXCLUDED_DIRS = {".git", ".venv", "node_modules", "__pycache__", "staticfiles", "vendor", ".hypothesis"}
 
 

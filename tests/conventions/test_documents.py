@@ -171,7 +171,7 @@ def test_referenced_commands_exist(path: Path) -> None:
 def test_every_provider_and_action_is_documented() -> None:
     documented = {
         find_code_spans(cells[0])[0]: cells[1]
-        for cells in parse_table_rows(get_section(read_document("how-to/connect-a-provider.md"), "Providers"))
+        for cells in parse_table_rows(get_section(read_document("configure/connect-a-provider.md"), "Providers"))
     }
     folders = {slug: path.removesuffix(".provider").replace(".", "/") for slug, path in BUILT_IN_PROVIDERS.items()}
     assert documented == {
@@ -296,7 +296,7 @@ def _find_nested_fields(text: str) -> set[str]:
 
 
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_playbook_reference(), re.DOTALL)
-HOW_TO_EXAMPLES = re.findall(r"```yaml\n(.*?) *```", read_document("how-to/write-a-playbook.md"), re.DOTALL)
+HOW_TO_EXAMPLES = re.findall(r"```yaml\n(.*?) *```", read_document("configure/write-a-playbook.md"), re.DOTALL)
 
 
 @pytest.mark.parametrize("text", [*EXAMPLES, *HOW_TO_EXAMPLES], ids=["minimal", "full", "how-to"])

@@ -22,7 +22,11 @@ def test_every_example_in_the_manual_can_be_printed() -> None:
 
 
 def test_guides_do_not_copy_files_from_a_checkout() -> None:
-    guides = [path for path in DOCUMENTS if "how-to" in path.parts or "adapters" in path.parts]
+    guides = [
+        path
+        for path in DOCUMENTS
+        if {"start", "respond", "configure", "administer"} & set(path.parts) or "adapters" in path.parts
+    ]
     assert guides
     assert [name for path in guides for name in CHECKOUT_FILE_RE.findall(path.read_text())] == []
 

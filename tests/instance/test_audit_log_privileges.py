@@ -298,7 +298,7 @@ def test_anchor_key_is_not_stored_in_database(prepare_env: dict[str, str]) -> No
 
 
 def test_documented_backup_and_restore_commands_work(compose: Compose, prepare_env: dict[str, str]) -> None:
-    manual = (ROOT / "docs" / "how-to" / "backup-and-restore.md").read_text().replace("\\\n", "")
+    manual = (ROOT / "docs" / "administer" / "backup-and-restore.md").read_text().replace("\\\n", "")
     backup, restore = re.findall(r"docker compose run --rm -T [^']+'[^']+'", manual)
     backup_result = compose.run_documented_command(f"{backup} > portal.tar")
     assert backup_result.returncode == 0, backup_result.stderr

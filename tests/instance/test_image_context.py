@@ -60,7 +60,7 @@ def test_git_ignores_backups(path: str) -> None:
 def test_documented_backup_is_private_outside_checkout_and_survives_failed_run(
     tmp_path: Path,
 ) -> None:
-    page = read_document("how-to/backup-and-restore.md")
+    page = read_document("administer/backup-and-restore.md")
     blocks = re.findall(r"^```\w*\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     [snippet] = [block for block in blocks if "docker compose" in block and "manage.py backup" in block]
     checkout, home = tmp_path / "checkout", tmp_path / "home"

@@ -24,7 +24,7 @@ def get_container(name: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    "path", ["Dockerfile", "docker-compose.yml", "docs/how-to/docker-compose.md", "docs/how-to/monitoring.md"]
+    "path", ["Dockerfile", "docker-compose.yml", "docs/administer/docker-compose.md", "docs/administer/monitoring.md"]
 )
 def test_image_tags_match_version(path: str) -> None:
     tags = re.findall(r"rollback-portal:(\d[\w.-]*)", (ROOT / path).read_text())

@@ -37,7 +37,7 @@ def test_endpoint_is_managed_from_its_page(ada, serve):
 
 
 def test_receiver_from_the_guide_prints_each_event_once(ada, admin_api, environment, allow_loopback):
-    guide = (DOCS / "how-to/event-webhooks.md").read_text().replace("9000", str(find_free_port()))
+    guide = (DOCS / "configure/event-webhooks.md").read_text().replace("9000", str(find_free_port()))
     body = json.loads(re.search(r"-d '(.*)'", guide)[1])
     script = textwrap.dedent(re.search(r"```python\n(.*?)```", guide, re.DOTALL)[1])
     endpoint = admin_api.post(ENDPOINTS, body, "application/json").json()

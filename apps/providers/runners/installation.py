@@ -1,4 +1,4 @@
-"""The command that installs a runner as a systemd service. docs/how-to/runners.md explains it."""
+"""The command that installs a runner as a systemd service. docs/configure/runners.md explains it."""
 
 from __future__ import annotations
 

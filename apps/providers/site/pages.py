@@ -2,8 +2,9 @@
 
 from html import escape
 
-from ..simulation.index import render_document
-from ..simulation.world import World
+from apps.providers.simulation.index import render_document
+from apps.providers.simulation.world import World
+
 from .visitor_state import Visit, can_open_link, resolve_visit
 
 SAMPLE_LINK_COUNT = 9

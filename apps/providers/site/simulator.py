@@ -17,14 +17,12 @@ since_minutes?}, `fall` {organisation}, `silence` {organisation, since_minutes?}
 
 from collections.abc import Callable
 
-from apps.providers.simulation.organisations import Organisation
-from apps.providers.simulation.world import ConnectionDetails
+from apps.providers.simulation import site_metrics, traffic
+from apps.providers.simulation.messages import Request, Response, html_response, json_response
+from apps.providers.simulation.organisations import MOTION_MAVERICKS, Organisation
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import ConnectionDetails, ErrorDetails, Simulator, State, World, default_settings
 
-from ..simulation import site_metrics, traffic
-from ..simulation.messages import Request, Response, html_response, json_response
-from ..simulation.organisations import MOTION_MAVERICKS
-from ..simulation.routing import Routes
-from ..simulation.world import ErrorDetails, Simulator, State, World, default_settings
 from . import pages
 from .visitor_state import Visit, can_open_link, resolve_visit
 

@@ -4,9 +4,9 @@ import zlib
 from dataclasses import dataclass
 from typing import Any
 
-from ..simulation import traffic
-from ..simulation.organisations import Organisation, find_organisation
-from ..simulation.world import World
+from apps.providers.simulation import traffic
+from apps.providers.simulation.organisations import Organisation, find_organisation
+from apps.providers.simulation.world import World
 
 FAILING_PERCENT_FLAGS_ON = 34  # of share links, while the broken release is live
 FAILING_PERCENT_FLAGS_OFF = 25  # the release changed the signature even with its flags off

@@ -65,7 +65,7 @@ class Command(BaseCommand):
         self.stdout.write(
             f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
             f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
-            "rollbacks are frozen pending review. See “After a restore” in docs/how-to/backup-and-restore.md."
+            "rollbacks are frozen pending review. See “After a restore” in docs/administer/backup-and-restore.md."
         )
         for message in erasure_messages:
             self.stdout.write(message)

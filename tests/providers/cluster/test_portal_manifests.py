@@ -28,7 +28,7 @@ ENV_FILES = {
 @pytest.fixture
 def kustomize_dir(tmp_path: Path) -> Path:
     """An operator's kustomize directory, as documented."""
-    page = read_document("how-to/kubernetes.md")
+    page = read_document("administer/kubernetes.md")
     (kustomization,) = re.findall(r"```yaml\n(# kustomization\.yaml\n.+?)```", page, re.DOTALL)
     (tmp_path / "kustomization.yaml").write_text(kustomization)
     (tmp_path / "kustomize").mkdir()
@@ -95,7 +95,7 @@ def assert_spread_from_its_replica(cluster: Cluster, pod: dict[str, Any]) -> Non
 
 def assert_backup_jobs_are_accepted(cluster: Cluster) -> None:
     """The manual's commands create a backup job and a maintenance job from the CronJob."""
-    page = read_document("how-to/backup-and-restore.md")
+    page = read_document("administer/backup-and-restore.md")
     scripts = re.findall(r"```sh\n( *kubectl [^\n]*create job .+?)```", page, re.DOTALL)
     assert len(scripts) == 2
     for script in scripts:
