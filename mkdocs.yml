@@ -11,7 +11,7 @@ watch:
   - CHANGELOG.md
   - CONTRIBUTING.md
   - STYLE.md
-  - apps/providers/adapters
+  - rollback_portal/adapters
 exclude_docs: |
   /*.py
   /examples/

@@ -18,7 +18,7 @@ LINK_PATH_RE = re.compile(r"(?<=\]\()[\w./-]+(?=[#)])")
 
 def find_provider_pages() -> dict[str, str]:
     """Map the repository path of each adapter's README to its path in the site."""
-    readmes = sorted(ROOT.glob("apps/providers/adapters/*/README.md"))
+    readmes = sorted(ROOT.glob("rollback_portal/adapters/*/README.md"))
     return {readme.relative_to(ROOT).as_posix(): f"providers/{readme.parent.name}.md" for readme in readmes}
 
 

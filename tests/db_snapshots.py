@@ -22,8 +22,8 @@ from django.apps import apps
 from django.db import connection
 from django.db.models import Model
 
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host
+from rollback_portal.simulators import Simulators
 from tests.db_cleanup import list_tables
 from tests.db_triggers import get_replica_role_connection
 from tests.template import get_clone_name

@@ -85,7 +85,7 @@ def directory_for(changed_path: str) -> str | None:
 def priority(test_file: str, changed_paths: Sequence[str]) -> int:
     """Return 0 for a changed test file or one named after changed code, 1 for the rest of a changed app, else 2."""
     related = [path for path in changed_paths if directory_for(path) == directory_for(test_file)]
-    # apps/providers/adapters/vercel/provider.py matches test_vercel.py and test_vercel_builds.py.
+    # rollback_portal/adapters/vercel/provider.py matches test_vercel.py and test_vercel_builds.py.
     names = {
         PurePosixPath(PurePosixPath(path.replace("/adapters/", "/")).parts[2]).stem
         for path in related

@@ -2,7 +2,7 @@
 
 One process runs per pytest worker. The fixture provides each simulator's base URL, settings and credentials for a
 connection, and methods to inject faults, change settings, advance time and inspect the journal and effects (see
-`apps.providers.simulation.process`).
+`rollback_portal.simulators.server.process`).
 """
 
 import json
@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.providers.simulation import Simulators, run
+from rollback_portal.simulators import Simulators, run
 
 
 @pytest.fixture(scope="session")

@@ -11,8 +11,8 @@ from urllib.parse import urlencode, urlsplit
 from django.conf import settings
 
 from apps.core.exceptions import ApplicationError
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.process import SimulatorProcessError
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.server.process import SimulatorProcessError
 
 PROVIDER = "vercel"
 MAX_HITS = 1_000_000  # in effect, until the fault is cleared

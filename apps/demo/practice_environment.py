@@ -16,9 +16,9 @@ from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 
 STAGING = "staging"
 STAGING_VERSIONS = {  # by team slug, oldest first

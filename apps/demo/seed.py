@@ -48,10 +48,10 @@ from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 
 MAIN_TEAM = TEAMS[0]
 PROBE_HISTORY = timedelta(minutes=25)

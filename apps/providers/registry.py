@@ -8,7 +8,7 @@ from functools import cache
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 
-from apps.providers import adapters
+from rollback_portal import adapters
 from rollback_portal.sdk.contract import Provider
 
 logger = logging.getLogger(__name__)

@@ -70,7 +70,7 @@ def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> Ch
     command = (
         PYTHON,
         "-m",
-        "apps.providers.simulation",
+        "rollback_portal.simulators",
         "--port",
         str(port),
         "--data-dir",

@@ -10,9 +10,9 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.providers.simulation import Simulators, run
 from apps.rollbacks.models import Rollback
 from rollback_portal.instance.databases import valkey
+from rollback_portal.simulators import Simulators, run
 from tests.benchmarks.helpers import format_latencies, start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team

@@ -19,12 +19,12 @@ from apps.approvals.ballot import Ballot
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
-from apps.providers.simulation import Simulators
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import list_available
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.benchmarks.helpers import start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack

@@ -27,9 +27,9 @@ from apps.checks.models import Probe
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, FreezeSwitch
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.targets import probe as target_probe
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators import Simulators
 from tests.benchmarks.footprint import CpuUsage, measure_cpu
 from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack

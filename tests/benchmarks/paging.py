@@ -20,9 +20,9 @@ from apps.accounts.models import Organisation
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators, run
 from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress
+from rollback_portal.simulators import Simulators, run
 from tests.accounts.factories import OrganisationFactory
 from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, format_latencies, start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack

@@ -23,7 +23,6 @@ from apps.deployments.image_models import ImageState, RegistryImage
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.readiness import checking, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets import image_checks, image_lookup
@@ -31,6 +30,7 @@ from apps.releases.targets import probe as target_probe
 from apps.releases.tracking.host import fetch_host_report
 from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.images import ContainerImage
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory
 from tests.benchmarks import monitoring
 from tests.benchmarks.footprint import measure_cpu, read_tree_cpu_seconds

@@ -17,13 +17,13 @@ from apps.approvals.models import ApprovalRequest
 from apps.chat import commands, incident_forms, interactions
 from apps.incidents.models import Incident, Note
 from apps.notifications.models import ChatAccount
-from apps.providers.adapters.slack.provider import Slack
 from apps.providers.connections import listeners
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.status_pages.models import Update
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.adapters.slack.provider import Slack
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import deprovision
 from tests.communications.support.external_messages import cleo, rule

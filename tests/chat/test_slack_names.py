@@ -4,8 +4,8 @@ import pytest
 
 from apps.chat import role_mentions
 from apps.incidents.models import Incident, Note
-from apps.providers.adapters.slack import modals
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.slack import modals
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import MIA
 

@@ -19,10 +19,10 @@ from apps.communications.delivery import deliver_due
 from apps.core.exceptions import ApplicationError
 from apps.notifications.models import ChatAccount, Notification
 from apps.notifications.people.chat_accounts import get_active_accounts
-from apps.providers.adapters.slack.conversation_blocks import build_payload
 from apps.providers.connections.lifecycle import replace_credentials
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.adapters.slack.conversation_blocks import build_payload
 from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import (

@@ -16,7 +16,7 @@ from slack_sdk.signature import SignatureVerifier
 from apps.chat import live_messages
 from apps.chat.models import LiveMessage
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.communications.support.worker import deliver_messages
 
 TEAM = "motion-mavericks"

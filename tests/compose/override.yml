@@ -3,7 +3,7 @@ services:
   simulators:
     image: "${PORTAL_IMAGE}"
     pull_policy: never
-    command: [python, -m, apps.providers.simulation, --host=0.0.0.0, --port=9000]
+    command: [python, -m, rollback_portal.simulators, --host=0.0.0.0, --port=9000]
     ports: ["127.0.0.1:${SIMULATORS_PORT}:9000"]
     init: true
     healthcheck:

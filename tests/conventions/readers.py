@@ -20,8 +20,8 @@ TEXT_PARAMETER_NAMES = {"text", "data", "raw", "markdown", "script", "query", "t
 # Parsers whose parameter has another name.
 OTHER_TEXT_FUNCTIONS = {
     "apps.accounts.bulk_import.table.decode_content",
-    "apps.providers.adapters.gitlab.outcomes.build_already_applied",
-    "apps.providers.adapters.neon.outcomes.already_done",
+    "rollback_portal.adapters.gitlab.outcomes.build_already_applied",
+    "rollback_portal.adapters.neon.outcomes.already_done",
     "rollback_portal.sdk.account_identity.account.normalise_url",
     "rollback_portal.sdk.network.egress_policy.parse_policy",
 }

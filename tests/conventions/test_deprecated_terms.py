@@ -33,9 +33,9 @@ CODE_LITERAL_RE = re.compile(r"\b(?:SELECT|UPDATE|INSERT|WHERE)\b|^(?:query|muta
 # Strings that keep an old term because they are stored, compared or an API field name, by file.
 EXEMPT_TEXT = {
     "apps/approvals/rules/validation.py": "ladder:",
-    "apps/providers/adapters/gitlab/environment_rollback.py": "under way",
+    "rollback_portal/adapters/gitlab/environment_rollback.py": "under way",
     "apps/providers/connections/allauth_adapters.py": "second factor",
-    "apps/providers/adapters/vercel/variable_restore.py": "Put back by the rollback portal",
+    "rollback_portal/adapters/vercel/variable_restore.py": "Put back by the rollback portal",
 }
 # Migrations and simulators are not user-facing; imported documents keep their authors' wording.
 EXCLUDED_PATHS_RE = re.compile(r"/migrations/|/simulat|^apps/playbooks/documents/|^apps/demo/")

@@ -12,7 +12,7 @@ MAX_FUNCTION_LINES = 60  # excluding the docstring
 
 
 def test_source_rules_cover_apps_adapters_and_sdk() -> None:
-    for package in ("apps/rollbacks/", "apps/providers/adapters/", "rollback_portal/sdk/"):
+    for package in ("apps/rollbacks/", "rollback_portal/adapters/", "rollback_portal/sdk/"):
         assert any(name.startswith(package) for name in parse_modules()), package
 
 

@@ -6,7 +6,7 @@ import re
 
 from tests.conventions.sources import DOCUMENTS, ROOT, get_relative_path
 
-PAGES = (*DOCUMENTS, *sorted(ROOT.glob("apps/providers/adapters/*/README.md")))
+PAGES = (*DOCUMENTS, *sorted(ROOT.glob("rollback_portal/adapters/*/README.md")))
 CHECKOUT_COMMAND_RE = re.compile(r"\bbin/(portal|up|demo)\b")
 # The pages that introduce a checkout's commands, or describe work that needs a checkout.
 CHECKOUT_PAGES = {

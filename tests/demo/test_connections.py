@@ -5,7 +5,7 @@ import pytest
 from apps.demo import connections
 from apps.demo.teams import TEAMS
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory
 
 

@@ -8,7 +8,7 @@ from django.test import Client
 
 from apps.accounts.models import Person
 from apps.demo.faults import FAULT_OPTIONS
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory
 
 CONTROLS = "/demo/controls/"

@@ -25,7 +25,6 @@ from apps.notifications.models import Notification
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
 from apps.providers.models import Runner
-from apps.providers.simulation import Simulators
 from apps.readiness.checking import run_check
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import get_active_pin
@@ -38,6 +37,7 @@ from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.runner.state import load_identity
+from rollback_portal.simulators import Simulators
 
 
 def list_not_ready() -> list[Environment]:

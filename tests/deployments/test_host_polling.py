@@ -13,10 +13,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host, host_polling, live_sync
 from apps.releases.tracking.live_status import get_live_status
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from rollback_portal.simulators import Simulators
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.deployments.support.live_release import (

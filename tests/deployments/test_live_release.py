@@ -11,7 +11,6 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
-from apps.providers.simulation import Simulators
 from apps.releases.targets.candidates import list_targets
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
@@ -21,6 +20,7 @@ from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
+from rollback_portal.simulators import Simulators
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.deployments.support.live_release import (

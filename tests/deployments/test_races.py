@@ -19,11 +19,11 @@ from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
-from apps.providers.simulation import Simulators
 from apps.releases.targets import probe as target_probe
 from apps.releases.tracking import host_polling, live_release
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

@@ -12,13 +12,13 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.live_sources import SOURCE_HOST
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.suspects import get_go_live, list_suspects
-from apps.providers.simulation import Simulators
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
 from apps.releases.targets.probe import probe_due_environments, probe_targets
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking.live_release import record_went_live, set_live
 from apps.releases.tracking.traffic import get_traffic_slots
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.html import compact_html

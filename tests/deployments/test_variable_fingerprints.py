@@ -7,10 +7,10 @@ import pytest
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.models import Deployment, Environment
-from apps.providers.simulation import Simulators
 from apps.releases.targets.probe import probe_due_environments
 from apps.releases.tracking import host, variable_fingerprints
 from apps.releases.tracking.variable_fingerprints import sync_variables
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

@@ -19,7 +19,7 @@ from apps.core.exceptions import ApplicationError
 from apps.detection.models import Alert
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
-from apps.providers.adapters import alertmanager
+from rollback_portal.adapters import alertmanager
 from rollback_portal.instance import binaries
 from tests.accounts.factories import PersonFactory
 from tests.accounts.live_server import run_server

@@ -19,11 +19,11 @@ from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifecycle as freezes
-from apps.providers.adapters.launchdarkly.provider import LaunchDarkly
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.launchdarkly.provider import LaunchDarkly
 from rollback_portal.sdk.contract import Outcome
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.faults import bugs

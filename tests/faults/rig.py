@@ -20,12 +20,12 @@ from typing import Any
 
 import psycopg
 
-from apps.providers.simulation import Simulators
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
 from rollback_portal.instance import keys
 from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
 from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.processes import build_parent_death_hook
+from rollback_portal.simulators import Simulators
 from tests.faults import playbooks
 from tests.faults.clients import User
 from tests.faults.clocks import PRODUCTION_TIMINGS, SCALED_TIMINGS

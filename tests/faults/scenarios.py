@@ -10,8 +10,6 @@ from uuid import uuid4
 from django.db import DatabaseError
 
 from apps.core.clock import database_now
-from apps.providers.adapters.slack.provider import Slack
-from apps.providers.adapters.upstash.provider import Upstash
 from apps.rollbacks import events
 from apps.rollbacks.engine import attempts, loop
 from apps.rollbacks.lease import lease as leases
@@ -19,6 +17,8 @@ from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import AttemptState
 from apps.rollbacks.transitions import transition_attempt
 from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.adapters.slack.provider import Slack
+from rollback_portal.adapters.upstash.provider import Upstash
 from rollback_portal.sdk.contract import Outcome
 from tests.faults.evidence import Evidence
 from tests.faults.patching import replace_attribute

@@ -7,8 +7,8 @@ from apps.providers.connections.cloud_identity import get_external_id
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider, list_providers
-from apps.providers.simulation.hosts import BAD_VERSION
 from rollback_portal.sdk.shared.hosting import HostingProvider
+from rollback_portal.simulators.shared.hosts import BAD_VERSION
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

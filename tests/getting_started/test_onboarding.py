@@ -14,11 +14,11 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.sign_in import first_administrator
 from apps.deployments.models import Environment
 from apps.getting_started.stages import NEXT_TARGET_TEXT, OnboardingProgress, get_setup_hint
-from apps.providers.adapters.vercel import projects
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host, host_polling
+from rollback_portal.adapters.vercel import projects
+from rollback_portal.simulators import Simulators
 
 PASSWORD = "a long sentence for tests"
 ANA = "ana@tidepool.example"

@@ -7,20 +7,20 @@ from datetime import timedelta
 import pytest
 
 from apps.deployments.image_models import ImageReport, ImageState
-from apps.providers.adapters.aws_ecs import releases as ecs_releases
-from apps.providers.adapters.cloud_run.revisions import build_release
-from apps.providers.adapters.kubernetes.groups import releases as group_releases
-from apps.providers.adapters.kubernetes.helm import records as helm_records
-from apps.providers.adapters.kubernetes.helm import releases as helm_releases
-from apps.providers.adapters.kubernetes.workloads.resources import HELM, WorkloadRef
 from apps.providers.connections.credentials import load_config
 from apps.providers.registry import get_provider
-from apps.providers.simulation.hosts import GOOD_VERSION
 from apps.releases.targets.image_checks import check_due_images, check_environment
 from apps.releases.targets.image_lookup import ImageLookup
 from apps.releases.targets.probe import probe_targets
+from rollback_portal.adapters.aws_ecs import releases as ecs_releases
+from rollback_portal.adapters.cloud_run.revisions import build_release
+from rollback_portal.adapters.kubernetes.groups import releases as group_releases
+from rollback_portal.adapters.kubernetes.helm import records as helm_records
+from rollback_portal.adapters.kubernetes.helm import releases as helm_releases
+from rollback_portal.adapters.kubernetes.workloads.resources import HELM, WorkloadRef
 from rollback_portal.sdk import ConnectionConfig, ContainerImage, HostedDeployment
 from rollback_portal.sdk.image_names import parse_image
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory

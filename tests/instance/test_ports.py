@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.simulation.registry import SIMULATOR_MODULES
 from rollback_portal.instance import ports
 from rollback_portal.instance.terminal import LauncherError
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES
 from tests.free_ports import find_free_port
 
 

@@ -11,7 +11,7 @@ import botocore.session
 from botocore.config import Config
 from botocore.validate import ParamValidator
 
-from apps.providers.simulation import aws
+from rollback_portal.simulators.shared import aws
 from tests.providers.interfaces.recording import Exchange
 
 

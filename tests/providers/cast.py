@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from apps.providers.simulation.hosts import GOOD_VERSION, ExpectedRequests
 from rollback_portal.sdk.contract import ActionCall
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION, ExpectedRequests
 from tests.providers.hosts.catalogue import HOSTS, Host
 
 

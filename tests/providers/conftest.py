@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 import stamina
 
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
+from rollback_portal.simulators import Simulators
 from tests.providers.interfaces import excerpt
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 from tests.providers.raw import RawServer, Responder, respond_with

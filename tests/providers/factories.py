@@ -9,8 +9,8 @@ from factory.django import DjangoModelFactory
 
 from apps.providers.connections import credential_release, credentials, destinations, lifecycle
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory
 
 

@@ -10,10 +10,10 @@ from http.client import HTTPConnection
 from typing import Any
 from urllib.parse import parse_qs
 
-from apps.providers.simulation.messages import Request
-from apps.providers.simulation.registry import load_simulators
-from apps.providers.simulation.routing import SAFE_METHODS
 from rollback_portal.sdk.http_client import MAX_RESPONSE_BYTES
+from rollback_portal.simulators.server.messages import Request
+from rollback_portal.simulators.server.registry import load_simulators
+from rollback_portal.simulators.server.routing import SAFE_METHODS
 from tests.providers.raw import RawRequest, RawServer, Responder, respond_with
 
 BAD_GATEWAY_PAGE = b"<html><body><h1>502 Bad Gateway</h1></body></html>"

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Finding, OutcomeKind, Provider
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 PROJECT = "motion-mavericks/web/portal"

@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -15,6 +14,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 PORTAL = "motion-mavericks/portal"

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.registry import SIMULATOR_MODULES as SIMULATED
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Provider
 from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES as SIMULATED
 from tests.providers.cast import CHECK_CASES, ONE_CHECK_PER_PROVIDER, CheckCase
 from tests.providers.conftest import Connect
 from tests.providers.raw import RawServer

@@ -9,7 +9,6 @@ from dataclasses import replace
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     AttemptContext,
     ConnectionConfig,
@@ -23,6 +22,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import get_cause
 from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.simulators import Simulators
 from tests.providers.cast import (
     ACTION_CASES,
     CASES_WITH_PREPARATION,

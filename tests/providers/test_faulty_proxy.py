@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.http import preflight
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.http import preflight
 from rollback_portal.sdk import api_client
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind
 from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.simulators import Simulators
 from tests.providers.cast import ACTION_CASES, ONE_CHECK_PER_PROVIDER, ActionCase, CheckCase
 from tests.providers.conftest import Connect, Serve
 from tests.providers.faulty_proxy import FAULTS, build_proxy, is_mutating_request, rate_limit_fault

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation.registry import SIMULATOR_MODULES as SIMULATORS
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES as SIMULATORS
 from tests.providers.cast import ACTION_CASES, CHECK_CASES
 
 # Tested against real Postgres, processes, Kubernetes and an SMTP server.
@@ -19,7 +19,7 @@ WITHOUT_SIMULATOR |= {"oci_registry", "aws_ecr"}  # tested in tests/images, with
 @pytest.mark.parametrize("slug", [slug for slug in registry.BUILT_IN_PROVIDERS if slug not in WITHOUT_SIMULATOR])
 def test_adapter_has_simulator_and_contract_cases(slug: str) -> None:
     provider = registry.get_provider(slug)
-    assert slug in SIMULATORS, f"Add a simulator to apps/providers/adapters/{slug}."
+    assert slug in SIMULATORS, f"Add a simulator to rollback_portal/adapters/{slug}."
     # DRAIN_RELEASE sends no request, and is tested in tests/providers/hosts.
     missing_actions = {action.name for action in provider.actions if action.name != DRAIN_RELEASE.name} - {
         case.call.action for case in ACTION_CASES if case.slug == slug

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers import adapters, registry
-from apps.providers.adapters.slack.provider import Slack
-from rollback_portal import doctor
+from apps.providers import registry
+from rollback_portal import adapters, doctor
+from rollback_portal.adapters.slack.provider import Slack
 from rollback_portal.sdk.capabilities.hosting import SupportsHosting
 from rollback_portal.sdk.contract import Provider
 

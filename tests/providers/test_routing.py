@@ -9,12 +9,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.providers import adapters, registry
-from apps.providers.simulation import Simulators
+from apps.providers import registry
+from rollback_portal import adapters
 from rollback_portal.sdk import shared
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, OutcomeKind
 from rollback_portal.sdk.network import transport
 from rollback_portal.sdk.runners import JobKind
+from rollback_portal.simulators import Simulators
 from tests.providers.cast import ACTION_CASES, CHECK_CASES, ActionCase, CheckCase
 from tests.providers.conftest import Connect
 from tests.runners.in_process import InProcessRunner

@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta
 import time_machine
 from django.db import connection
 
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host
+from rollback_portal.simulators import Simulators
 from tests import template
 
 # Postgres searches pg_catalog first unless the search path names it, so this schema can shadow its time functions.

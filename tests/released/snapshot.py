@@ -46,9 +46,9 @@ def describe_commands() -> dict[str, dict[str, Any]]:
 
 def _standalone_parsers() -> dict[str, argparse.ArgumentParser]:
     """Return the parsers of the commands that are not Django management commands."""
-    from apps.providers.simulation.__main__ import main as simulators_main
     from rollback_portal.client import command_line
     from rollback_portal.instance.commands import options
+    from rollback_portal.simulators.__main__ import main as simulators_main
 
     return {
         "bin/demo": _capture_parser(lambda: options.parse("demo", [])),

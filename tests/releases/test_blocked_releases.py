@@ -2,9 +2,9 @@
 
 import pytest
 
-from apps.providers.simulation.hosts import GOOD_VERSION
 from apps.releases.targets.candidates import list_targets
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 

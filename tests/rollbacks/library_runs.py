@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from apps.deployments.models import Environment
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host_polling
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 SimulatorCallback = Callable[[Simulators], Any]

@@ -35,7 +35,6 @@ from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import load_built_in
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as run_lifecycle
@@ -46,6 +45,7 @@ from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 from tests.playbooks.conftest import api_client_for
 from tests.rollbacks.claims import Journal, assert_claims_match_journal, read_pages_before_approval
 from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version

@@ -12,14 +12,14 @@ from apps.approvals.requests.votes import list_statements
 from apps.deployments import lifecycle
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.rollbacks import proposals
 from apps.rollbacks.contract_checks.session import ContractSession
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Finding
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory

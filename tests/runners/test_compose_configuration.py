@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from apps.providers.adapters.compose.provider import Compose
+from rollback_portal.adapters.compose.provider import Compose
 from rollback_portal.runner.compose_configuration import parse_assignments
 from rollback_portal.runner.compose_history import MAX_RELEASES, History, Switch, compute_reference
 from rollback_portal.runner.compose_images import Image

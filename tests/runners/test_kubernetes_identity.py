@@ -6,11 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.kubernetes import client
 from apps.providers.connections import lifecycle
 from apps.providers.registry import get_provider
 from apps.providers.runners.lifecycle import create_runner
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.kubernetes import client
 from rollback_portal.sdk.account_identity.account import any_account_matches
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.runners import JobResult, JobStatus

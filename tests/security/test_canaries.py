@@ -17,7 +17,6 @@ from django.db import connection as database
 from apps.providers import registry
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.rollbacks import wake
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -30,6 +29,7 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.simulators import Simulators
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.cast import ACTION_CASES, CHECK_CASES
 from tests.providers.conftest import allow_loopback, attempt_context, connect, log

@@ -254,11 +254,11 @@ NETWORK_LIBRARIES = {
     "ftplib", "websocket", "websockets", "redis", "slack_sdk.web", "slack_sdk.webhook", "slack_sdk.socket_mode",
     "resend", "github", "upstash_redis",
 }  # fmt: skip
-SQL_MODULE = "apps/providers/adapters/sql/client.py"  # resolves through the guard and connects to that IP
-SOCKET_MODE_MODULE = "apps/providers/adapters/slack/socket_mode.py"  # slack_sdk framing on a guarded connection
+SQL_MODULE = "rollback_portal/adapters/sql/client.py"  # resolves through the guard and connects to that IP
+SOCKET_MODE_MODULE = "rollback_portal/adapters/slack/socket_mode.py"  # slack_sdk framing on a guarded connection
 PROXY_MODULE = "rollback_portal/sdk/network/proxy.py"  # opens a corporate proxy tunnel for http.py
 RACE_MODULE = "rollback_portal/sdk/network/happy_eyeballs.py"  # tries the allowed IP addresses in parallel
-MAIL_PACKAGE = "apps/providers/adapters/mail/"  # SMTP on a guarded connection
+MAIL_PACKAGE = "rollback_portal/adapters/mail/"  # SMTP on a guarded connection
 ACCOUNT_MODULE = "rollback_portal/sdk/account_identity/account.py"  # only parses addresses
 GUARDED_MODULES = {
     ACCOUNT_MODULE,

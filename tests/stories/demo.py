@@ -15,11 +15,11 @@ from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
-from apps.providers.simulation import Simulators
 from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.processes import build_parent_death_hook
 from rollback_portal.instance.readiness import STARTUP_BLOCKERS
+from rollback_portal.simulators import Simulators
 from tests.acceptance.instance import ROOT
 from tests.free_ports import find_free_port
 from tests.simulators import send_request

@@ -18,7 +18,7 @@ from typing import Any
 
 import httpx
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.acceptance.instance import ROOT
 from tests.truth.audit import Audit
 from tests.truth.claims import collect_claims

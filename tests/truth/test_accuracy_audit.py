@@ -9,8 +9,8 @@ import pytest
 from django.test import Client
 
 from apps.deployments.models import Environment
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators import Simulators
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -10,8 +10,8 @@ import pytest
 from django.test import Client
 
 from apps.deployments.models import Environment
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.providers.hosts.catalogue import HOSTS, Host
 from tests.providers.hosts.driver import HostDriver

@@ -8,7 +8,7 @@ from typing import Any
 
 import httpx
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 
 
 @dataclass(frozen=True)

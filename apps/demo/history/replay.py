@@ -32,7 +32,6 @@ from apps.playbooks import upkeep
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
@@ -41,6 +40,7 @@ from apps.status_pages.updates import lifecycle as updates
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import ignoring_events
 from apps.timeline.models import Visibility
+from rollback_portal.simulators import Simulators
 
 MINUTE = timedelta(minutes=1)
 MAX_OUTAGE_DELAY = 10 * MINUTE  # an incident that starts this soon after a release is caused by it

@@ -12,8 +12,8 @@ from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Service
 from apps.deployments.monitoring import MonitoringChange
 from apps.providers.connections import lifecycle as connections
-from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.simulators import Simulators
 
 PROBE_INTERVAL_SECONDS = 30
 REQUESTS_PER_ROUND = 2

@@ -25,7 +25,7 @@ from rollback_portal.instance.terminal import (
     translate_resource_errors,
 )
 
-SIMULATORS_COMMAND = (children.PYTHON, "-m", "apps.providers.simulation")
+SIMULATORS_COMMAND = (children.PYTHON, "-m", "rollback_portal.simulators")
 MANAGE_COMMAND = (children.PYTHON, "manage.py")
 COMMANDS_WITHOUT_PREPARE = {
     "help",

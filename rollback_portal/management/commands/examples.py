@@ -36,7 +36,7 @@ def list_examples() -> dict[str, Path]:
     """Return the example files by name."""
     pipelines = _find_files(ROOT / "pipelines", PIPELINE_PATTERNS)
     kustomize_base = {f"kustomize/{path.name}": path for path in ROOT.glob("pipelines/kubernetes/*.yaml")}
-    return pipelines | kustomize_base | _find_files(ROOT / "apps/providers/adapters", ADAPTER_PATTERNS)
+    return pipelines | kustomize_base | _find_files(ROOT / "rollback_portal/adapters", ADAPTER_PATTERNS)
 
 
 def _find_files(directory: Path, patterns: tuple[str, ...]) -> dict[str, Path]:

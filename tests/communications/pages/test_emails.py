@@ -10,10 +10,10 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.communications.incidents.routes import create_route
 from apps.core.email_layout import EmailBlock, split_blocks
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.resend.provider import Resend
 from apps.status_pages.models import Update
 from apps.status_pages.subscribers.mailing import email_subscribers
 from apps.status_pages.updates.lifecycle import post_update
+from rollback_portal.adapters.resend.provider import Resend
 from tests.communications import workspace
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.support.subscribing import (

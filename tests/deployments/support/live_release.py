@@ -9,9 +9,9 @@ import pytest
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
-from apps.providers.simulation import Simulators
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators import Simulators
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 

@@ -6,8 +6,7 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.adapters.cachet.client import COMPONENT_STATES
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.cachet.client import COMPONENT_STATES
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -16,6 +15,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with
 

@@ -3,8 +3,8 @@
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_with
 

@@ -9,7 +9,6 @@ from urllib.parse import urlsplit
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk import (
     CommitComparison,
     ConnectionConfig,
@@ -19,6 +18,7 @@ from rollback_portal.sdk import (
 )
 from rollback_portal.sdk.capabilities.commits import MAX_COMMITS
 from rollback_portal.sdk.outcomes import sanitise_url
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 

@@ -9,9 +9,8 @@ from zipfile import ZipFile
 
 import pytest
 
-from apps.providers.adapters.convex import client, snapshot_import
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.convex import client, snapshot_import
 from rollback_portal.sdk.capabilities.backups import SupportsBackups
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -23,6 +22,7 @@ from rollback_portal.sdk.contract import (
     Risk,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Responder, respond_by_route, respond_in_sequence, respond_with
 

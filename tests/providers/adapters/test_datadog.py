@@ -6,9 +6,8 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.adapters.datadog.client import build_window
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.datadog.client import build_window
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -19,6 +18,7 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 from rollback_portal.sdk.webhook_signatures import SharedSecretScheme
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import RawRequest as Request
 from tests.providers.raw import respond_with

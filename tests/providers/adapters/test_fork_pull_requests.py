@@ -2,8 +2,8 @@
 
 import pytest
 
-from apps.providers.adapters.github import pull_requests
-from apps.providers.adapters.gitlab import merge_requests
+from rollback_portal.adapters.github import pull_requests
+from rollback_portal.adapters.gitlab import merge_requests
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, OutcomeKind
 from tests.providers.hub import build_access
 from tests.providers.raw import respond_by_route, respond_with

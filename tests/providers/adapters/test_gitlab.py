@@ -7,8 +7,7 @@ from typing import Any
 import pytest
 from django.test import Client
 
-from apps.providers.adapters.gitlab.client import normalise_config
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.gitlab.client import normalise_config
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -19,6 +18,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 from tests.providers.factories import ConnectionFactory
 from tests.providers.gitlab import (

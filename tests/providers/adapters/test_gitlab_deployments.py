@@ -2,7 +2,6 @@
 
 import httpx
 
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -13,6 +12,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.gitlab import PROJECT, access, apply_successfully, get_finding_levels, gitlab, push_commit
 
 __all__ = ["access", "gitlab"]

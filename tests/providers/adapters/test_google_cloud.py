@@ -13,10 +13,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apps.providers.adapters.cloud_run.simulator.auth import EMAIL, KEY_FILE
 from rollback_portal.sdk import AccessDeniedError, ConnectionConfig, http_client
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.shared import google_cloud
+from rollback_portal.simulators.providers.cloud_run.auth import EMAIL, KEY_FILE
 from tests.providers.conftest import Serve
 from tests.providers.raw import RawServer, reset_connection, respond_by_route, respond_with
 

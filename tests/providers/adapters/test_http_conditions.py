@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -19,6 +18,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.redaction import redact
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import CANARY, Connect, Serve
 from tests.providers.raw import RawServer, reset_connection, respond_by_route, respond_in_sequence, respond_with
 

@@ -7,11 +7,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.jira.client import normalise_config, parse_issue_key
-from apps.providers.adapters.jira.documents import extract_text, render_markdown
-from apps.providers.adapters.jira.simulator.fields import TEAM_ID
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.jira.client import normalise_config, parse_issue_key
+from rollback_portal.adapters.jira.documents import extract_text, render_markdown
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -25,6 +23,8 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.shared.trackers import SupportsIssueTracking
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.jira.fields import TEAM_ID
 from tests.providers.conftest import Connect
 
 CREATE = ActionCall("create_issue", {"title": "Share links fail"})

@@ -6,7 +6,6 @@ from dataclasses import replace
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -15,6 +14,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators.accounts import LaunchDarkly

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Responder, respond_by_route, respond_with
 from tests.simulators import send_request as http_ask

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.linear.client import build_authorization_header, derive_entity_id, get_retry_delay
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.linear.client import build_authorization_header, derive_entity_id, get_retry_delay
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -21,6 +20,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.http_client import Response
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import RawRequest as Request
 from tests.providers.raw import respond_with

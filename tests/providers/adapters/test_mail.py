@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.adapters.mail import delivery, message_builder
+from rollback_portal.adapters.mail import delivery, message_builder
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,

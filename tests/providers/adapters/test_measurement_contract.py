@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.check_support import Coverage
 from rollback_portal.sdk.contract import ActionCall
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 SOURCES = ("prometheus", "sentry", "datadog", "cloudwatch")

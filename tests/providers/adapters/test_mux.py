@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from apps.providers import registry
-from apps.providers.adapters.mux import client, playback_token
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.mux import client, playback_token
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 

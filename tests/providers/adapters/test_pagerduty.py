@@ -5,9 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.pagerduty.client import get_events_config
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.pagerduty.client import get_events_config
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -18,6 +17,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 

@@ -5,9 +5,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.posthog import client
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.posthog import client
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -17,6 +16,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import RawRequest as Request
 from tests.providers.raw import respond_with

@@ -12,9 +12,8 @@ import pytest
 from django.test import Client
 
 from apps.providers import registry
-from apps.providers.adapters.resend import emails as writing
 from apps.providers.models import Delivery
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.resend import emails as writing
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -23,6 +22,7 @@ from rollback_portal.sdk.contract import (
     Outcome,
     OutcomeKind,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import respond_with

@@ -7,7 +7,6 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -17,6 +16,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.interfaces import excerpt
 from tests.providers.raw import RawRequest as Request

@@ -17,10 +17,10 @@ import psycopg
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.sql import client, preflight
 from apps.providers.connections import lifecycle, validate
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.sql import client, preflight
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,

@@ -14,11 +14,11 @@ from apps.checks.allowed_queries import get_query_denial_reason
 from apps.checks.manual_checks import run_check
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle as playbooks
-from apps.providers.adapters.sql.called_functions import reject_volatile_functions
-from apps.providers.adapters.sql.scripts import list_called_functions, validate_read_query
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.adapters.sql.called_functions import reject_volatile_functions
+from rollback_portal.adapters.sql.scripts import list_called_functions, validate_read_query
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider, ProviderError
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers import databases

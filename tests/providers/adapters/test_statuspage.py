@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -15,6 +14,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Responder, respond_by_route, respond_with
 from tests.providers.support.statuspage import get_page

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.supabase import limits
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.supabase import limits
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -19,6 +18,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with
 

@@ -14,12 +14,12 @@ from hypothesis import strategies as st
 
 from apps.getting_started.discovery import get_token_field
 from apps.providers import registry
-from apps.providers.adapters.teams import cards
-from apps.providers.adapters.teams.simulator.seed import INVOKE_PATH
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.teams import cards
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.capabilities.chat import Message
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, OutcomeKind, ProviderError
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.teams.seed import INVOKE_PATH
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.excerpt import EXCERPT_DIR
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from apps.providers import registry
-from apps.providers.adapters.twilio.webhooks import parse_delivery_result
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.twilio.webhooks import parse_delivery_result
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, OutcomeKind
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 TWILIO = registry.get_provider("twilio")

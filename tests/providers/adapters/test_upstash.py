@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.upstash import backups, key_counts
-from apps.providers.adapters.upstash.client import ScanTimeoutError
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.upstash import backups, key_counts
+from rollback_portal.adapters.upstash.client import ScanTimeoutError
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -20,6 +19,7 @@ from rollback_portal.sdk.contract import (
     Reversibility,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import RawRequest as Request
 from tests.providers.raw import respond_with

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 from psycopg.rows import dict_row
 
-from apps.providers.adapters.supabase import client as supabase_client
 from apps.providers.registry import get_provider, list_providers
+from rollback_portal.adapters.supabase import client as supabase_client
 from rollback_portal.sdk import ActionCall, CatalogueSnapshot, ProviderError, SupportsCatalogue
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, InvalidSnapshotError
 from rollback_portal.sdk.shared.catalogue import reader

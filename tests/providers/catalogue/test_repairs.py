@@ -6,8 +6,8 @@ import psycopg
 import pytest
 
 from apps.databases.evidence import AssessedChange
-from apps.providers.adapters.sql import scripts
 from apps.rollbacks.planning.schema_repair import SchemaRepair
+from rollback_portal.adapters.sql import scripts
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
 from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
 from rollback_portal.sdk.shared.catalogue.repairs import add_repairs

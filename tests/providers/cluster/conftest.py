@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters import kubernetes
-from apps.providers.adapters.kubernetes.provider import Kubernetes
-from apps.providers.adapters.kubernetes.workloads import resources, rollout
+from rollback_portal.adapters import kubernetes
+from rollback_portal.adapters.kubernetes.provider import Kubernetes
+from rollback_portal.adapters.kubernetes.workloads import resources, rollout
 from rollback_portal.instance.terminal import LauncherError
 from rollback_portal.sdk.contract import (
     ActionCall,

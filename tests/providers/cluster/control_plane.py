@@ -20,8 +20,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from apps.providers.adapters import kubernetes
-from apps.providers.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters import kubernetes
+from rollback_portal.adapters.kubernetes.helm import manifests
 from rollback_portal.instance import binaries
 from tests.free_ports import find_free_port
 from tests.instance.watching import eventually

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 
-from apps.providers.adapters import kubernetes
-from apps.providers.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters import kubernetes
+from rollback_portal.adapters.kubernetes.helm import manifests
 from rollback_portal.sdk.outcomes import dig
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop, build_workload
 from tests.providers.cluster.control_plane import API_PATHS

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.adapters.kubernetes import client
+from rollback_portal.adapters.kubernetes import client
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import ConnectionConfig
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop

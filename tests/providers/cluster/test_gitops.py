@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.kubernetes import client, outcomes
-from apps.providers.adapters.kubernetes.gitops import lookup
-from apps.providers.adapters.kubernetes.gitops.holds import HOLDS_ANNOTATION, SUSPENDED_ANNOTATION
+from rollback_portal.adapters.kubernetes import client, outcomes
+from rollback_portal.adapters.kubernetes.gitops import lookup
+from rollback_portal.adapters.kubernetes.gitops.holds import HOLDS_ANNOTATION, SUSPENDED_ANNOTATION
 from rollback_portal.sdk.contract import (
     ObservedState,
     OutcomeKind,

@@ -10,8 +10,8 @@ import pytest
 
 from apps.approvals.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.kubernetes.helm import rollback as helm_rollback
 from apps.rollbacks import lifecycle as rollbacks
+from rollback_portal.adapters.kubernetes.helm import rollback as helm_rollback
 from rollback_portal.sdk.contract import ActionCall, OutcomeKind
 from tests.providers.cluster.conftest import Shop
 from tests.providers.cluster.next_deployment import assert_next_upgrade_succeeds

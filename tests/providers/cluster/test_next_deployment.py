@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.kubernetes import field_ownership
+from rollback_portal.adapters.kubernetes import field_ownership
 from rollback_portal.sdk.contract import ActionCall, OutcomeKind
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop, build_workload
 from tests.providers.cluster.next_deployment import FIXED_IMAGE, assert_next_apply_succeeds, kubectl_apply

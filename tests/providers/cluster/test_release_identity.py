@@ -9,10 +9,10 @@ import pytest
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.providers.adapters.kubernetes.workloads import images
 from apps.releases.marking import mark_good
 from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.kubernetes.workloads import images
 from rollback_portal.sdk.contract import ObservedState, OutcomeKind, VerificationStatus
 from tests.instance.watching import eventually
 from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop

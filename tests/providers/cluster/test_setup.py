@@ -11,9 +11,9 @@ import pytest
 
 from apps.getting_started.forms import ConnectResourceForm
 from apps.getting_started.provisioning import connect_production
-from apps.providers.adapters.kubernetes import credentials
 from apps.providers.connections.credentials import load_config
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.kubernetes import credentials
 from rollback_portal.sdk.contract import ConnectionConfig, OutcomeKind
 from tests.providers.cluster.conftest import GOOD_IMAGE, Shop, build_workload
 from tests.providers.cluster.next_deployment import assert_next_upgrade_succeeds

@@ -10,13 +10,13 @@ import pytest
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.page.situation import rank_suspects
-from apps.providers.adapters.kubernetes import client
-from apps.providers.adapters.kubernetes.groups import members as group_members
-from apps.providers.adapters.kubernetes.workloads import rollout
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
+from rollback_portal.adapters.kubernetes import client
+from rollback_portal.adapters.kubernetes.groups import members as group_members
+from rollback_portal.adapters.kubernetes.workloads import rollout
 from rollback_portal.sdk.account_identity.account import any_account_matches
 from rollback_portal.sdk.contract import ActionCall, OutcomeKind, VerificationStatus
 from tests.instance.watching import eventually

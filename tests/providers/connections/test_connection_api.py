@@ -7,7 +7,7 @@ from django.test import Client
 
 from apps.accounts.models import Organisation
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.connection_api import api_client_for, post

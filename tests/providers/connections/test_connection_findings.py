@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 import jwt
 import pytest
 
-from apps.providers.adapters.kubernetes.credentials import check_credentials
 from apps.providers.connections.findings import get_expiry, list_names, parse_findings, serialize_findings
 from apps.providers.registry import get_provider, list_providers
+from rollback_portal.adapters.kubernetes.credentials import check_credentials
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from tests.providers.cast import CHECK_CASES, ONE_ACTION_PER_PROVIDER

@@ -8,8 +8,8 @@ from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
 from apps.timeline.models import Event
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory

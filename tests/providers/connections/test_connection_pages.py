@@ -9,7 +9,7 @@ from apps.accounts.models import Organisation
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

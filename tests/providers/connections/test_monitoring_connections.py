@@ -7,7 +7,7 @@ from django.test import Client
 
 from apps.accounts.models import Organisation
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.support.connection_pages import client_for, page_text
 

@@ -5,12 +5,12 @@ from importlib import import_module
 from typing import Any
 
 from apps.providers import registry
-from apps.providers.simulation.hosted_app import HostedApp
-from apps.providers.simulation.hosts import HostSimulator
-from apps.providers.simulation.registry import SIMULATOR_MODULES
-from apps.providers.simulation.storage import Storage
-from apps.providers.simulation.world import World
 from rollback_portal.sdk.shared.hosting import HostingProvider
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES
+from rollback_portal.simulators.server.storage import Storage
+from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.hosted_app import HostedApp
+from rollback_portal.simulators.shared.hosts import HostSimulator
 
 
 @dataclass(frozen=True)

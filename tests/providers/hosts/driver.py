@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from typing import Any
 
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import SITE_PATH
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import SITE_PATH
 from tests.providers.hosts.catalogue import Host
 
 SLOW_ROLLOUT_SECONDS = 600  # longer than any test, so that only `finish_rollout` ends it

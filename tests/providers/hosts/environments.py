@@ -4,8 +4,8 @@ from typing import Any
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.releases.tracking import host_polling
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.providers.hosts.driver import HostDriver

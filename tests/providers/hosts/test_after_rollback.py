@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION, HostMode
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ObservedState, OutcomeKind, VerificationStatus
 from rollback_portal.sdk.next_actions import Effect, NextAction
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION, HostMode
 from tests.providers.hosts.catalogue import HOSTS, Host
 from tests.providers.hosts.driver import HostDriver
 

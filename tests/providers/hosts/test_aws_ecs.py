@@ -15,11 +15,10 @@ from botocore.exceptions import ClientError
 from botocore.model import ServiceModel, Shape
 from botocore.validate import ParamValidator
 
-from apps.providers.adapters.aws_ecs import client
-from apps.providers.adapters.aws_ecs.provider import AwsEcsProvider
-from apps.providers.adapters.aws_ecs.strategies import Strategy, TrafficShift
-from apps.providers.adapters.aws_ecs.task_definitions import build_copy, get_origin
-from apps.providers.simulation import Simulators, aws
+from rollback_portal.adapters.aws_ecs import client
+from rollback_portal.adapters.aws_ecs.provider import AwsEcsProvider
+from rollback_portal.adapters.aws_ecs.strategies import Strategy, TrafficShift
+from rollback_portal.adapters.aws_ecs.task_definitions import build_copy, get_origin
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -33,6 +32,8 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.image_names import split_image
 from rollback_portal.sdk.next_actions import Effect, NextAction
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared import aws
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 

@@ -5,13 +5,14 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.aws_lambda import client, versions
-from apps.providers.adapters.aws_lambda.function_names import validate_function_name
-from apps.providers.adapters.aws_lambda.provider import AwsLambda
-from apps.providers.adapters.aws_lambda.simulator import FUNCTION_ARN
-from apps.providers.simulation import Simulators, aws
-from apps.providers.simulation.hosts import GOOD_VERSION
+from rollback_portal.adapters.aws_lambda import client, versions
+from rollback_portal.adapters.aws_lambda.function_names import validate_function_name
+from rollback_portal.adapters.aws_lambda.provider import AwsLambda
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, VerificationStatus
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.aws_lambda import FUNCTION_ARN
+from rollback_portal.simulators.shared import aws
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.providers.aws_clients import assert_matches_model, create_client
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.recording import Exchange, record_exchanges

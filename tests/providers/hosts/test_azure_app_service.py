@@ -9,17 +9,18 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.azure_app_service import client, simulator, slots
-from apps.providers.adapters.azure_app_service.provider import AzureAppService
-from apps.providers.adapters.azure_app_service.simulator import SLUG
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.rollbacks.engine.reconciler import evaluate_observations
 from apps.rollbacks.states import AttemptState
+from rollback_portal.adapters.azure_app_service import client, slots
+from rollback_portal.adapters.azure_app_service.provider import AzureAppService
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, VerificationStatus
 from rollback_portal.sdk.next_actions import Effect, NextAction
 from rollback_portal.sdk.shared import azure
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers import azure_app_service
+from rollback_portal.simulators.providers.azure_app_service import SLUG
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.excerpt import EXCERPT_DIR, find_violations
 from tests.providers.interfaces.recording import Exchange, record_exchanges
@@ -45,7 +46,7 @@ def access(connect: Connect, simulators: Simulators) -> Iterator[ConnectionConfi
 @pytest.fixture
 def federated_access(access: ConnectionConfig, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ConnectionConfig:
     """Return a connection without a secret, with the simulator in place of the official endpoints."""
-    (tmp_path / "token").write_text(simulator.CLIENT_ASSERTION)
+    (tmp_path / "token").write_text(azure_app_service.CLIENT_ASSERTION)
     monkeypatch.setenv(azure.IDENTITY_FILE_VARIABLE, str(tmp_path / "token"))
     monkeypatch.setitem(azure.CLOUDS, "public", azure.Cloud(access.base_url, access.base_url, access.base_url))
     return replace(access, base_url="", credentials={}, may_use_portal_identity=True)

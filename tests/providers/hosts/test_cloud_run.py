@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.cloud_run import client, traffic
-from apps.providers.adapters.cloud_run.provider import CloudRun
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.cloud_run import client, traffic
+from rollback_portal.adapters.cloud_run.provider import CloudRun
 from rollback_portal.sdk import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, VerificationStatus
 from rollback_portal.sdk.next_actions import Effect, NextAction
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 SLUG = "cloud_run"

@@ -7,9 +7,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.cloudflare.provider import Cloudflare
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
+from rollback_portal.adapters.cloudflare.provider import Cloudflare
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -20,6 +18,8 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.next_actions import Effect, NextAction
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.cloudflare_types import find_violations
 from tests.providers.interfaces.recording import Exchange, record_exchanges

@@ -6,11 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.fly import rolling_update
-from apps.providers.adapters.fly.provider import Fly
-from apps.providers.adapters.fly.simulator import SIMULATOR
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
+from rollback_portal.adapters.fly import rolling_update
+from rollback_portal.adapters.fly.provider import Fly
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -20,6 +17,9 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.next_actions import NextAction
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.fly import SIMULATOR
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.providers.hosts.catalogue import Host
 from tests.providers.hosts.driver import HostDriver
 from tests.providers.interfaces.recording import Exchange, record_exchanges

@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.providers.adapters.heroku import releases
-from apps.providers.adapters.heroku.provider import Heroku
-from apps.providers.simulation import Simulators
 from apps.rollbacks.engine.reconciler import evaluate_observations
+from rollback_portal.adapters.heroku import releases
+from rollback_portal.adapters.heroku.provider import Heroku
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, ObservedState, VerificationStatus
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 

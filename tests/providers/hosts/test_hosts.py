@@ -7,10 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
-from apps.providers.simulation.storage import Storage
-from apps.providers.simulation.world import World
 from rollback_portal.sdk.capabilities.variables import diff_variables
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -21,6 +17,10 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.server.storage import Storage
+from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from tests.providers.hosts.catalogue import HOSTS, Host
 from tests.providers.hosts.driver import HostDriver
 

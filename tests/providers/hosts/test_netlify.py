@@ -2,10 +2,10 @@
 
 import pytest
 
-from apps.providers.adapters.netlify.provider import Netlify, validate_site_id
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import GOOD_VERSION
+from rollback_portal.adapters.netlify.provider import Netlify, validate_site_id
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, ObservedState, OutcomeKind
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.providers.conftest import Connect
 
 NETLIFY = Netlify()

@@ -5,13 +5,13 @@ from datetime import timedelta
 
 import pytest
 
-from apps.providers.adapters.railway import client
-from apps.providers.adapters.railway.provider import Railway
-from apps.providers.adapters.railway.simulator.routes import ACCOUNT_TOKEN, SIMULATOR
-from apps.providers.adapters.railway.variables import describe_differences
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
+from rollback_portal.adapters.railway import client
+from rollback_portal.adapters.railway.provider import Railway
+from rollback_portal.adapters.railway.variables import describe_differences
 from rollback_portal.sdk.contract import AttemptContext, ObservedState, OutcomeKind, ProviderError, VerificationStatus
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.railway.routes import ACCOUNT_TOKEN, SIMULATOR
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.providers.hosts.catalogue import Host
 from tests.providers.hosts.driver import HostDriver
 from tests.providers.interfaces.recording import Exchange, record_exchanges

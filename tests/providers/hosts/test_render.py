@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.render.deploys import get_image_tag
-from apps.providers.adapters.render.provider import Render
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import GOOD_VERSION
+from rollback_portal.adapters.render.deploys import get_image_tag
+from rollback_portal.adapters.render.provider import Render
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, VerificationStatus
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.providers.conftest import Connect
 
 RENDER = Render()

@@ -9,11 +9,11 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.adapters.render.provider import Render
-from apps.providers.adapters.render.simulator import SERVICE_ID
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import GOOD_VERSION
+from rollback_portal.adapters.render.provider import Render
 from rollback_portal.sdk.contract import ActionCall, AttemptContext
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.providers.render import SERVICE_ID
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 

@@ -17,8 +17,8 @@ from urllib.parse import unquote, urlsplit
 import yaml
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators, run
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
+from rollback_portal.simulators import Simulators, run
 from tests.providers.cast import ACTION_CASES, CASES_WITH_PREPARATION, CHECK_CASES
 from tests.providers.interfaces.excerpt import (
     EXCERPT_DIR,

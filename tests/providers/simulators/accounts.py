@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 VERCEL_TOKEN = "vercel_simulated_motion_mavericks"

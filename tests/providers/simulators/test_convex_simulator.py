@@ -7,7 +7,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 # ID of the seeded snapshot, which has 5 users.

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 
 LATEST = "_system/cli/exports:getLatest"
 

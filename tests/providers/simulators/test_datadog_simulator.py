@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 HITS_QUERY = "sum:trace.http.request.hits{service:portal,env:production}.as_count()"

@@ -6,7 +6,7 @@ from github import Auth, Github, GithubException, GithubRetry
 from github.GithubException import BadCredentialsException, UnknownObjectException
 from github.Repository import Repository
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 REPOSITORY_NAME = "motion-mavericks/portal"

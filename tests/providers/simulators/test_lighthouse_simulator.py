@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 PROJECT = "5f4c1a2e-0000-4000-8000-000000000001"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.providers.simulators.accounts import PagerDuty
 
 

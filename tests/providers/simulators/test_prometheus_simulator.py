@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 TOTAL_QUERY = "sum(increase(http_requests_total[5m]))"

@@ -6,7 +6,7 @@ import pytest
 import resend
 from resend.exceptions import ResendError
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 FROM = "Motion Mavericks <status@mail.motion-mavericks.example>"

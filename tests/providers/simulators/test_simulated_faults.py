@@ -6,7 +6,7 @@ from time import monotonic
 
 import pytest
 
-from apps.providers.simulation import SimulatorProcessError, Simulators
+from rollback_portal.simulators import SimulatorProcessError, Simulators
 from tests.providers.simulators.accounts import LIVE, PREVIOUS, LaunchDarkly, Vercel
 from tests.simulators import send_request
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.github.simulator import graph
-from apps.providers.adapters.linear.simulator import routes
-from apps.providers.simulation.graphql import (
+from rollback_portal.simulators.providers.github import graph
+from rollback_portal.simulators.providers.linear import routes
+from rollback_portal.simulators.shared.graphql import (
     FieldError,
     InvalidQueryError,
     execute_request,

@@ -3,8 +3,8 @@
 import os
 from pathlib import Path
 
-from apps.providers.simulation import Simulators, run
 from rollback_portal.instance import ports
+from rollback_portal.simulators import Simulators, run
 from tests.providers.simulators.accounts import PREVIOUS, Vercel, visit_site
 from tests.simulators import send_request
 

@@ -1,4 +1,4 @@
-"""`python -m apps.providers.simulation`: output, dependencies and error handling."""
+"""`python -m rollback_portal.simulators`: output, dependencies and error handling."""
 
 import json
 import re
@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.simulation import SimulatorProcessError, Simulators, run
-from apps.providers.simulation.process import PROJECT_ROOT
-from apps.providers.simulation.registry import SIMULATOR_MODULES
+from rollback_portal.simulators import SimulatorProcessError, Simulators, run
+from rollback_portal.simulators.server.process import PROJECT_ROOT
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES
 from tests.simulators import send_request
 
 MEMORY_LIMIT_KB = 60 * 1024
 
 
 def run_command(*arguments: str) -> "subprocess.CompletedProcess[str]":
-    argv = [sys.executable, "-m", "apps.providers.simulation", *arguments]
+    argv = [sys.executable, "-m", "rollback_portal.simulators", *arguments]
     return subprocess.run(argv, cwd=PROJECT_ROOT, capture_output=True, text=True, timeout=30)
 
 
@@ -63,8 +63,8 @@ def test_unusable_data_dir_fails_with_one_line_error(tmp_path: Path) -> None:
 
 def test_neither_django_nor_a_database_is_needed() -> None:
     script = (
-        "import sys; from apps.providers.simulation import registry; registry.load_simulators();"
-        "from apps.providers.simulation import server;"
+        "import sys; from rollback_portal.simulators import registry; registry.load_simulators();"
+        "from rollback_portal.simulators import server;"
         "print(sorted(name for name in ('django', 'psycopg', 'celery', 'httpx') if name in sys.modules))"
     )
     process = subprocess.run(

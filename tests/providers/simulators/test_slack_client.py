@@ -7,7 +7,7 @@ from slack_sdk import WebClient
 from slack_sdk.errors import SlackApiError
 from slack_sdk.http_retry.builtin_handlers import RateLimitErrorRetryHandler
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 MARKER = {"event_type": "rollback_step", "event_payload": {"step_id": "step-5"}}

@@ -8,7 +8,7 @@ from slack_sdk.errors import SlackApiError
 from slack_sdk.socket_mode import SocketModeClient
 from slack_sdk.socket_mode.response import SocketModeResponse
 
-from apps.providers.adapters.slack.modals import build_view
+from rollback_portal.adapters.slack.modals import build_view
 from rollback_portal.sdk.capabilities.chat import Message
 from rollback_portal.sdk.capabilities.chat_forms import Form, FormField
 from tests.providers.support.slack_socket_mode import TEAM, get_socket_state, wait_until

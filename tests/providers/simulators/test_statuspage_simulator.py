@@ -5,7 +5,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import RawResponse, send_request
 
 KEY = "statuspage-simulated-motion-mavericks"

@@ -2,7 +2,7 @@
 
 import base64
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 KEY = "rk_live_simulated_motion_mavericks"

@@ -4,7 +4,7 @@ import pytest
 from upstash_redis import Redis
 from upstash_redis.errors import UpstashError
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.simulators import send_request
 
 SEEDED_SHARE_KEYS = 1284

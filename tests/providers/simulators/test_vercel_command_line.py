@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.providers.simulators import vercel_command_line
 from tests.providers.simulators.accounts import LIVE, OLDER, PREVIOUS, VERCEL_TOKEN, Vercel, visit_site
 from tests.providers.simulators.vercel_command_line import CommandResult

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.providers.simulators.accounts import LIVE, PREVIOUS, Vercel, visit_site
 
 ENV = "/v10/projects/prj_portal/env"

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters import kubernetes
+from rollback_portal.adapters import kubernetes
 from tests.providers.cluster.conftest import Shop
 
 CHART = {

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.providers.adapters.kubernetes.groups.members import Member
-from apps.providers.adapters.kubernetes.workloads.resources import DEPLOYMENT, Workload, WorkloadRef
-from apps.providers.adapters.kubernetes.workloads.revisions import Revision
+from rollback_portal.adapters.kubernetes.groups.members import Member
+from rollback_portal.adapters.kubernetes.workloads.resources import DEPLOYMENT, Workload, WorkloadRef
+from rollback_portal.adapters.kubernetes.workloads.revisions import Revision
 from rollback_portal.sdk.contract import ConnectionConfig
 
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 
 TEAM = "motion-mavericks"
 

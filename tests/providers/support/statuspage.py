@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 
 
 def get_page(simulators: Simulators) -> dict[str, Any]:

@@ -11,7 +11,6 @@ from django.http import HttpResponse
 
 from apps.providers.models import Connection, Delivery
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -20,6 +19,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import respond_with

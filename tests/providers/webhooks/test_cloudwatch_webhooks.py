@@ -12,11 +12,11 @@ from hypothesis import given, settings, strategies
 
 from apps.detection.models import Alert
 from apps.incidents.models import Incident
-from apps.providers.adapters.cloudwatch.webhooks import CloudWatchWebhookScheme
 from apps.providers.models import Connection, Receipt, RejectedDelivery
-from apps.providers.simulation.aws import CREDENTIALS
+from rollback_portal.adapters.cloudwatch.webhooks import CloudWatchWebhookScheme
 from rollback_portal.sdk.shared import aws
 from rollback_portal.sdk.webhook_signatures import PayloadError
+from rollback_portal.simulators.shared.aws import CREDENTIALS
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.alerts import create_rule
 from tests.providers.conftest import Serve

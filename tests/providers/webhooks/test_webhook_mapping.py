@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from hypothesis import given, settings, strategies
 
-from apps.providers.adapters.webhook.mapping import MAX_MESSAGES, map_alerts, parse_label_lines
-from apps.providers.adapters.webhook.paths import Path, PathSyntaxError, iter_leaves, parse_path, parse_paths
+from rollback_portal.adapters.webhook.mapping import MAX_MESSAGES, map_alerts, parse_label_lines
+from rollback_portal.adapters.webhook.paths import Path, PathSyntaxError, iter_leaves, parse_path, parse_paths
 from tests.providers.support.webhook_mapping import UPTIME_KUMA_MAPPING, build_kuma_body
 
 JSON_VALUES = strategies.recursive(

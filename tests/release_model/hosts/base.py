@@ -10,7 +10,7 @@ import pytest
 
 from apps.accounts.models import Organisation
 from apps.providers.models import Connection
-from apps.providers.simulation import Simulators
+from rollback_portal.simulators import Simulators
 from tests.release_model.journal import Build
 
 

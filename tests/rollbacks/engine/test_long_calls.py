@@ -14,10 +14,10 @@ import pytest
 from apps.accounts.models import Person
 from apps.approvals.ballot import Ballot
 from apps.deployments.models import EnvironmentConnection
-from apps.providers.adapters.command.provider import RUN
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.reconciler import evaluate_observations
 from apps.rollbacks.models import Rollback
+from rollback_portal.adapters.command.provider import RUN
 from rollback_portal.sdk.contract import Observation, ObservedState
 from tests.accounts.factories import PersonFactory
 from tests.faults.scenario_helpers import background_worker

@@ -15,12 +15,12 @@ from apps.communications.approvals.approval_notifications import notify_approver
 from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
 from apps.notifications.models import Notification
 from apps.postmortems.draft import build_initial_content
-from apps.providers.adapters.github.provider import GitHub
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
 from apps.rollbacks.commits.fetching import BACKOFF, fetch_due
 from apps.rollbacks.models import Comparison, Rollback
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.github.provider import GitHub
 from rollback_portal.client.impact import iter_impact_lines
 from rollback_portal.sdk import Commit, CommitComparison, CommitRange
 from tests.accounts.conftest import make_api_client, sign_in

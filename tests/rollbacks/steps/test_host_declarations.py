@@ -8,9 +8,6 @@ import pytest
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks.definition.playbook import ActionStep
 from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
-from apps.providers.adapters.render.provider import Render
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.releases.tracking import host_polling
 from apps.rollbacks.advice.dry_run_issues import iter_finding_issues
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse
@@ -18,9 +15,12 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.remarks import list_remarks
 from apps.rollbacks.planning.steps import plan_step
+from rollback_portal.adapters.render.provider import Render
 from rollback_portal.client.impact import iter_plan_lines
 from rollback_portal.client.watching import run_lines
 from rollback_portal.sdk.contract import ResolvedParameters, Risk
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.support.hosts import HostedIncident
 

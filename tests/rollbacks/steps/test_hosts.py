@@ -8,8 +8,6 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
 from apps.incidents.models import Incident
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
@@ -17,6 +15,8 @@ from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.models import Attempt, Rollback
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.playbooks.factories import RevisionFactory

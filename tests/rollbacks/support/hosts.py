@@ -11,11 +11,11 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.shipped import publish_applicable
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import GOOD_VERSION
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import constraints_disabled
 from tests.playbooks.factories import RevisionFactory

@@ -4,9 +4,9 @@ from datetime import timedelta
 
 import pytest
 
-from apps.providers.simulation.hosts import GOOD_VERSION
 from apps.rollbacks import events, proposals
 from apps.timeline.audit_log import get_events_about
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.support.hosts import HostedIncident, get_shipped_revision
 from tests.runners.support.private_site import serve_site

@@ -4,10 +4,10 @@ import pytest
 
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.providers.simulation import Simulators
-from apps.providers.simulation.hosts import BAD_VERSION, GOOD_VERSION
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import PersonFactory
 from tests.providers.hosts.catalogue import HOSTS
 from tests.providers.hosts.driver import HostDriver

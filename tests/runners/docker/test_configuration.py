@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.compose.provider import Compose
+from rollback_portal.adapters.compose.provider import Compose
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, ProviderError
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.in_process import InProcessRunner

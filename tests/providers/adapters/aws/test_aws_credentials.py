@@ -9,13 +9,13 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.simulation import Simulators
-from apps.providers.simulation import aws as simulated
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, OutcomeKind
 from rollback_portal.sdk.http_client import NotSentError, Response
 from rollback_portal.sdk.outcomes import get_cause
 from rollback_portal.sdk.shared import aws
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared import aws as simulated
 from tests.providers.interfaces.recording import Exchange, record_exchanges
 
 SLUG, EXTERNAL_ID = "aws_ecs", "rollback-portal-1"

@@ -11,11 +11,11 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.aws_lambda.provider import AwsLambda
-from apps.providers.adapters.cloudwatch.provider import CloudWatch
-from apps.providers.simulation.aws import CREDENTIALS, REGION, ROLE_ARN
+from rollback_portal.adapters.aws_lambda.provider import AwsLambda
+from rollback_portal.adapters.cloudwatch.provider import CloudWatch
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind, VerificationStatus
 from rollback_portal.sdk.shared.aws import get_caller_identity
+from rollback_portal.simulators.shared.aws import CREDENTIALS, REGION, ROLE_ARN
 from tests.providers.aws_clients import create_client
 
 pytestmark = pytest.mark.usefixtures("allow_loopback")

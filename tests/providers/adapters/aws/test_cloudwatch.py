@@ -2,10 +2,10 @@
 
 import pytest
 
-from apps.providers.adapters.cloudwatch import client
-from apps.providers.adapters.cloudwatch.provider import CloudWatch
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.cloudwatch import client
+from rollback_portal.adapters.cloudwatch.provider import CloudWatch
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
+from rollback_portal.simulators import Simulators
 from tests.providers.aws_clients import assert_matches_model, create_client
 from tests.providers.cast import CHECK_CASES
 from tests.providers.conftest import Connect

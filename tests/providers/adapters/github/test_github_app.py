@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.github import app_auth
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.github import app_auth
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -19,6 +18,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
 )
 from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.simulators import Simulators
 from tests.providers.hub import access, apply_successfully, get_finding_levels, hub
 
 __all__ = ["access", "hub"]

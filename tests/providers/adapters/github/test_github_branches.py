@@ -5,8 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from apps.providers.adapters.github.client import get_ref_name_error
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.github.client import get_ref_name_error
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -15,6 +14,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 from tests.providers.hub import BEFORE, LIVE, PORTAL, RESET, access, apply_successfully, get_repository_state, hub
 

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from apps.providers.simulation import Simulators
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -17,6 +16,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.hub import PORTAL, access, apply_successfully, build_access, hub
 from tests.providers.raw import RawRequest, respond_by_route, respond_with

@@ -6,8 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.providers.adapters.github.client import get_rate_limit_delay
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.github.client import get_rate_limit_delay
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -17,6 +16,7 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 from rollback_portal.sdk.http_client import Response
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Serve
 from tests.providers.hub import RESET, access, build_access, get_finding_levels, hub
 from tests.providers.raw import respond_by_route, respond_with

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.github import merge_queue, moved_repository
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.github import merge_queue, moved_repository
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -18,6 +17,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.shared.escape_mentions import WORD_JOINER, escape_code_host_text
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Serve
 from tests.providers.hub import PORTAL, REVERT, access, apply_successfully, build_access, get_repository_state, hub
 from tests.providers.raw import respond_by_route, respond_with

@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.github.client import get_graphql_config
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.github.client import get_graphql_config
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -15,6 +14,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Serve
 from tests.providers.hub import (
     LIVE,

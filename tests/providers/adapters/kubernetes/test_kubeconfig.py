@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.kubernetes.kubeconfig import import_kubeconfig
 from apps.providers.connections import lifecycle
 from apps.providers.connections.credentials import load_config
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.kubernetes.kubeconfig import import_kubeconfig
 from rollback_portal.sdk.capabilities.config_files import ConfigFileError
 from rollback_portal.sdk.contract import ConnectionConfig
 from tests.accounts.factories import OrganisationFactory

@@ -13,12 +13,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apps.core.exceptions import InvalidInputError
-from apps.providers.adapters.kubernetes import client
-from apps.providers.adapters.kubernetes.helm import manifests
-from apps.providers.adapters.kubernetes.workloads import argo_rollouts, images, resources, revisions
 from apps.providers.connections import lifecycle
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.adapters.kubernetes import client
+from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, images, resources, revisions
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import certificates
 from tests.accounts.factories import OrganisationFactory

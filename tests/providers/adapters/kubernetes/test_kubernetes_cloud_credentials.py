@@ -11,12 +11,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apps.getting_started.forms import ConnectResourceForm
-from apps.providers.adapters.cloud_run.simulator.auth import KEY_FILE
-from apps.providers.adapters.kubernetes import client, cloud_credentials
-from apps.providers.adapters.kubernetes.kubeconfig import import_kubeconfig
+from rollback_portal.adapters.kubernetes import client, cloud_credentials
+from rollback_portal.adapters.kubernetes.kubeconfig import import_kubeconfig
 from rollback_portal.sdk import ConnectionConfig, ErrorCategory
 from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.shared import azure, google_cloud
+from rollback_portal.simulators.providers.cloud_run.auth import KEY_FILE
 from tests.providers.conftest import Serve
 from tests.providers.raw import RawServer, respond_with
 from tests.providers.support.kubeconfig import KUBECONFIG

@@ -7,10 +7,10 @@ from contextlib import suppress
 
 import pytest
 
-from apps.providers.adapters.kubernetes.groups import matching as group_matching
-from apps.providers.adapters.kubernetes.groups import results as group_results
-from apps.providers.adapters.kubernetes.groups import spec as group_spec
-from apps.providers.adapters.kubernetes.provider import Kubernetes
+from rollback_portal.adapters.kubernetes.groups import matching as group_matching
+from rollback_portal.adapters.kubernetes.groups import results as group_results
+from rollback_portal.adapters.kubernetes.groups import spec as group_spec
+from rollback_portal.adapters.kubernetes.provider import Kubernetes
 from rollback_portal.sdk.account_identity.account import any_account_matches
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
 from tests.providers.support.kubernetes_groups import build_config, build_member

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.providers.adapters.kubernetes.workloads.rollout_time import NO_PROGRESS_DEADLINE, with_rollout_time
+from rollback_portal.adapters.kubernetes.workloads.rollout_time import NO_PROGRESS_DEADLINE, with_rollout_time
 from rollback_portal.sdk.contract import ResolvedParameters
 
 

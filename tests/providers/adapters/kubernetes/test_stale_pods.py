@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from apps.providers.adapters.kubernetes import client
-from apps.providers.adapters.kubernetes.workloads.resources import STATEFUL_SET, Workload, WorkloadRef
-from apps.providers.adapters.kubernetes.workloads.stale_pods import delete_pods
+from rollback_portal.adapters.kubernetes import client
+from rollback_portal.adapters.kubernetes.workloads.resources import STATEFUL_SET, Workload, WorkloadRef
+from rollback_portal.adapters.kubernetes.workloads.stale_pods import delete_pods
 from rollback_portal.sdk.contract import ConnectionConfig, OutcomeKind
 from rollback_portal.sdk.http_client import NotSentError, Response
 

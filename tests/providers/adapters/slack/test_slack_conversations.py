@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from slack_sdk import WebClient
 
-from apps.providers.adapters.slack import blocks, conversation_blocks
-from apps.providers.adapters.slack.search import resolve_channel_id
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.slack import blocks, conversation_blocks
+from rollback_portal.adapters.slack.search import resolve_channel_id
 from rollback_portal.sdk.capabilities.chat import MENTION_CHANNEL, MENTION_HERE, Button, Message, Profile, SupportsChat
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ObservedState, OutcomeKind, ProviderError
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect
 
 CANARIES = "<!channel> <!here|here> <!everyone> <@U123> <!subteam^S1> <https://evil.example|portal> @channel & done"

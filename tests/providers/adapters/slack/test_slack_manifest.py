@@ -5,8 +5,8 @@ import re
 
 from django.urls import reverse
 
-from apps.providers.adapters.slack import interactions, manifest
 from apps.providers.connections import webhooks
+from rollback_portal.adapters.slack import interactions, manifest
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.providers.factories import ConnectionFactory
 

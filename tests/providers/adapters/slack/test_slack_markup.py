@@ -6,8 +6,8 @@ import re
 import pytest
 
 from apps.chat.role_mentions import ROLE_MENTION_RE
-from apps.providers.adapters.slack import blocks, conversation_blocks
-from apps.providers.adapters.slack.markup import list_unresolved_mentions, to_plain_text
+from rollback_portal.adapters.slack import blocks, conversation_blocks
+from rollback_portal.adapters.slack.markup import list_unresolved_mentions, to_plain_text
 from rollback_portal.sdk.capabilities.chat import MENTION_HERE, Message
 
 TEXT_BY_TOKEN = {

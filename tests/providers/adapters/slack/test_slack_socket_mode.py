@@ -16,11 +16,11 @@ from slack_sdk.socket_mode import SocketModeClient
 from slack_sdk.socket_mode.request import SocketModeRequest
 from slack_sdk.socket_mode.response import SocketModeResponse
 
-from apps.providers.adapters.slack.provider import Slack
 from apps.providers.connections import listeners, webhooks
 from apps.providers.models import Connection, Delivery
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.slack.provider import Slack
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import respond_by_route, respond_with

@@ -4,9 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.vercel.provider import Vercel
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.vercel.provider import Vercel
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -16,6 +15,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.next_actions import Effect, NextAction
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators import accounts

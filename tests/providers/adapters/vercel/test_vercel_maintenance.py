@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.vercel import maintenance
-from apps.providers.adapters.vercel.provider import Vercel
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.vercel import maintenance
+from rollback_portal.adapters.vercel.provider import Vercel
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -18,6 +17,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     VerificationStatus,
 )
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators import accounts

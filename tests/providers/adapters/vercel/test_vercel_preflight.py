@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.adapters.vercel import preflight
 from apps.providers.registry import get_provider
-from apps.providers.simulation import Simulators
+from rollback_portal.adapters.vercel import preflight
 from rollback_portal.sdk.contract import ConnectionConfig, Finding
+from rollback_portal.simulators import Simulators
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators.accounts import Vercel

@@ -1,0 +1,160 @@
+"""Read-only connection check for anything in the cluster that could block a rollback."""
+
+from __future__ import annotations
+
+from rollback_portal.adapters.kubernetes import client, field_ownership
+from rollback_portal.adapters.kubernetes.gitops import lookup
+from rollback_portal.adapters.kubernetes.gitops import rollback as gitops_rollback
+from rollback_portal.adapters.kubernetes.helm import deletions as helm_deletions
+from rollback_portal.adapters.kubernetes.helm import dry_run as helm_dry_run
+from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import records as helm_records
+from rollback_portal.adapters.kubernetes.helm import releases as helm_releases
+from rollback_portal.adapters.kubernetes.workloads import releases, revisions, rollout
+from rollback_portal.adapters.kubernetes.workloads.resources import (
+    HELM,
+    ROLLOUT,
+    Workload,
+    WorkloadRef,
+    fetch_workload,
+    get_workload_ref,
+)
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig
+
+
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
+    try:
+        if get_workload_ref(access).kind is HELM:
+            return _check_helm_release(access, get_workload_ref(access))
+        workload = fetch_workload(access)
+    except ProviderError as error:
+        return [Finding.from_error(error, "workload")]
+    findings = [Finding("ok", f"Authenticated. Found {workload.ref}.", "workload", {"id": workload.uid})]
+    try:
+        return (
+            findings
+            + _check_permissions(access, workload)
+            + _check_live_revision(access, workload)
+            + _check_rollback_targets(access, workload)
+            + gitops_rollback.check(lookup.find_controllers(access, [workload]))
+        )
+    except ProviderError as error:
+        return [*findings, Finding.from_error(error, "revisions")]
+
+
+def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
+    """Check a Helm release's history, live revision and permissions. Raises ProviderError."""
+    history = helm_releases.deployments(access).deployments
+    live = helm_releases.live(access)
+    findings = [Finding("ok", f"Authenticated. Helm release {ref.name} has {len(history)} revisions.", "workload")]
+    if live.reference:
+        findings.append(Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live"))
+    else:
+        findings.append(Finding("warning", f"Could not determine the live revision from {live.source}.", "live"))
+    findings += _dry_run_helm_rollback(access, ref)
+    return findings + gitops_rollback.check(helm_releases.find_controllers(access))
+
+
+def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
+    """Test a Helm rollback to the previous revision with a server-side dry run. Raises ProviderError."""
+    history = helm_records.list_revisions(access, ref)
+    deployed = helm_releases.find_deployed(history) or history[0]
+    earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED)
+    # Use the latest earlier revision with a different manifest, or the deployed one if there is none.
+    previous = next((revision for revision in earlier if revision.fingerprint != deployed.fingerprint), deployed)
+
+    cluster = manifests.ObjectReader(access, ref)
+    current_objects = helm_releases.list_current_objects(access, ref, history)  # includes leftovers of failed upgrades
+    previous_objects = helm_releases.list_objects(access, ref, previous)
+    absent_from_previous = helm_deletions.removed_objects(cluster, current_objects, previous_objects)
+    deletion_plan = helm_deletions.plan(cluster, current_objects, previous_objects)  # decides which of those to delete
+
+    # The deployed revision becomes the rollback target after the next release, so also test applying the objects that
+    # it added. They are the ones that going back to the previous revision would remove.
+    deployed_objects = helm_releases.list_objects(access, ref, deployed)
+    added_since_previous = helm_deletions.removed_objects(cluster, current=deployed_objects, target=previous_objects)
+    objects_to_apply = [*previous_objects, *added_since_previous]
+    objects_to_delete = helm_deletions.select_listed(cluster, absent_from_previous, deletion_plan.parameters)
+    dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
+    return _report_dry_run(dry_run, previous.number)
+
+
+def _report_dry_run(dry_run: helm_dry_run.DryRunResult, revision_number: int) -> list[Finding]:
+    """Report missing permissions as errors. An invalid object affects only this revision, so it is a warning."""
+    findings = [Finding("error", message, "rights", may_write=False) for message in dry_run.forbidden]
+    findings += [
+        Finding("warning", f"A rollback to revision {revision_number} would fail. {message}", "dry_run")
+        for message in dry_run.invalid
+    ]
+    findings += [Finding("warning", message, "dry_run") for message in dry_run.warnings]
+    return findings or [
+        Finding("ok", f"A dry run of a rollback to revision {revision_number} passed.", "dry_run", may_write=True)
+    ]
+
+
+def _check_permissions(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    """Check that the service account may patch the workload, and the object that holds its pod template."""
+    ref = workload.ref
+    template_ref = workload.template_owner.ref
+    targets = [ref] if template_ref == ref else [ref, template_ref]
+    missing = [target.kind.plural for target in targets if not _can_patch(access, target, subresource="")]
+    if ref.kind is ROLLOUT and not _can_patch(access, ref, subresource="status"):  # needed to abort a release
+        missing.append(f"{ref.kind.plural}/status")
+
+    if not missing:
+        return [Finding("ok", f"The service account has permission to update {ref}.", "rights", may_write=True)]
+    message = (
+        f"The service account has read-only access to {ref}. It needs permission to patch {' and '.join(missing)}."
+    )
+    return [Finding("error", f"{message} Grant it the Role from the provider's README.", "rights", may_write=False)]
+
+
+def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> bool:
+    return client.is_allowed(access, ref.namespace, "patch", ref.kind.api_group, ref.kind.plural, ref.name, subresource)
+
+
+def _check_live_revision(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    """Report the serving revision, a paused or stuck rollout, and fields that the portal still owns."""
+    live = releases.live(access)
+    findings = []
+    if live.reference:
+        findings.append(Finding("ok", f"{workload.ref} is serving revision {live.reference}.", "live"))
+    if workload.paused:
+        findings.append(Finding("warning", "The rollout is paused, so new releases are blocked.", "pinned"))
+    for reason, message in rollout.get_rollout_errors(workload).items():
+        if reason != "Paused":
+            findings.append(Finding("warning", f"The latest rollout is stuck: {message}", "live"))
+        elif not workload.paused:  # paused by Argo Rollouts, not in the spec
+            findings.append(_check_strategy_pause(workload))
+    # With server-side apply, fields that the portal last wrote would conflict with the team's next deployment.
+    if field_ownership.blocks_next_apply(workload.template_owner.body):
+        message = f"The portal still owns fields of {workload.template_owner.ref}. {field_ownership.CONFLICT_ADVICE}"
+        findings.append(Finding("warning", message, "field_ownership"))
+    return findings
+
+
+def _check_strategy_pause(workload: Workload) -> Finding:
+    """Describe an Argo Rollout that its controller has paused: at a step, or for an inconclusive analysis."""
+    reasons = [str(dig(condition, "reason")) for condition in dig(workload.body, "status", "pauseConditions") or []]
+    if any(reason.startswith("Inconclusive") for reason in reasons):
+        return Finding("warning", "The latest rollout is paused because its analysis was inconclusive.", "live")
+    return Finding("ok", "The latest rollout is at a planned pause. A rollback would abort it.", "live")
+
+
+def _check_rollback_targets(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    history = revisions.list_revisions(access, workload)
+    current = revisions.find_current(workload, history)
+    others = [revision for revision in history if revision is not current]
+    if others:
+        noun = "revisions" if len(others) > 1 else "revision"
+        return [Finding("ok", f"{len(others)} other {noun} available for rollback.", "deployments")]
+
+    history_limit = dig(workload.body, "spec", "revisionHistoryLimit")
+    hint = (
+        " Increase revisionHistoryLimit, which is currently 0."
+        if history_limit == 0
+        else " One will be available after the next release."
+    )
+    return [Finding("warning", f"No other revision is available for rollback.{hint}", "deployments")]

@@ -1,0 +1,38 @@
+"""Report the containers that have restarted or are crashing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from rollback_portal.adapters.kubernetes.workloads import rollout
+from rollback_portal.sdk.capabilities.hosting import ProcessStatus
+from rollback_portal.sdk.outcomes import dig
+
+CRASH_REASONS = ("CrashLoopBackOff", "RunContainerError")
+
+
+def list_unstable(pods: Iterable[Mapping[str, object]]) -> tuple[ProcessStatus, ...]:
+    """Return the containers that have restarted or are crashing, including sidecars and init containers."""
+    processes = [
+        _parse_container_status(pod, status)
+        for pod in pods
+        if not _has_ended(pod)
+        for group in ("initContainerStatuses", "containerStatuses")
+        for status in dig(pod, "status", group) or []
+    ]
+    return tuple(process for process in processes if not process.is_stable)
+
+
+def _has_ended(pod: Mapping[str, object]) -> bool:
+    """Return True if the pod is terminating or was evicted, in which case its exit codes do not indicate a crash."""
+    return bool(dig(pod, "metadata", "deletionTimestamp")) or dig(pod, "status", "phase") in ("Failed", "Succeeded")
+
+
+def _parse_container_status(pod: Mapping[str, object], status: Mapping[str, object]) -> ProcessStatus:
+    is_backing_off = dig(status, "state", "waiting", "reason") in CRASH_REASONS
+    has_exited_with_error = bool(dig(status, "state", "terminated", "exitCode"))
+    return ProcessStatus(
+        name=f"{rollout.get_pod_name(pod)}/{dig(status, 'name')}",
+        restarts=int(dig(status, "restartCount") or 0),
+        is_crashing=is_backing_off or has_exited_with_error,
+    )

@@ -1,0 +1,78 @@
+"""Teams chat support: cards that mention people and link to the portal, and that an app can update."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from rollback_portal.adapters.teams import bot, cards, workflow
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, Outcome
+from rollback_portal.sdk.outcomes import capture_outcome, rejected_outcome
+
+UNOBSERVABLE_MESSAGE = (
+    "The portal cannot read messages from Teams. Check the channel to confirm that the message was posted."
+)
+NAME_TRANSLATION = {ord(char): " " for char in '<>"\\,()@:;[]'}  # special in an email display name
+CHANNEL_ID_PREFIX = "19:"
+WORKFLOW_POST_ONLY_MESSAGE = "A workflow URL can only post new messages, not edit them. Nothing was changed."
+
+
+class TeamsChatMixin:
+    """The Teams adapter's implementation of the chat protocol."""
+
+    def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
+        """Post a message through the Teams bot if configured, or else a workflow webhook, which cannot use threads."""
+
+        def post() -> Outcome:
+            card = cards.build_truncated_card(message)
+            if not bot.is_configured(access):
+                return workflow.post_card(access, card, attempt)
+            return bot.post_card(access, resolve_channel(access, message.channel), card, attempt, message.thread)
+
+        return capture_outcome(self, "a message", post)
+
+    def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
+        """Report the message as unobservable: Teams does not let the portal read it back."""
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
+
+    def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Replace the content of the message whose ID is `name`. Requires an app."""
+        if not bot.is_configured(access):
+            return rejected_outcome(WORKFLOW_POST_ONLY_MESSAGE)
+        channel = resolve_channel(access, message.channel)
+        return capture_outcome(
+            self,
+            "an update",
+            lambda: bot.update_card(access, channel, name, cards.build_truncated_card(message), attempt),
+        )
+
+    def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Reject the call. Teams cards have no interactive buttons that would need a private reply."""
+        return rejected_outcome("Ephemeral messages are not supported for Teams. Nothing was posted.")
+
+    def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
+        """Return the user's profile. The account name is the person's email address."""
+        return Profile("", user)
+
+    def parse_interaction(self, payload: Mapping[str, object]) -> ChatInteraction | None:
+        """Return None: card buttons only link to the portal."""
+        return None
+
+    def render_command_response(self, message: Message) -> str:
+        """Return an empty string: Teams sends no commands."""
+        return ""
+
+    def get_signing_secret(self, access: ConnectionConfig) -> str:
+        """Return an empty string: no inbound request from Teams is trusted."""
+        return ""
+
+    def build_mention(self, name: str, email: str) -> str:
+        """Return the mention string for the Microsoft account with this email address."""
+        return f"{name.translate(NAME_TRANSLATION)} <{email}>"
+
+
+def resolve_channel(access: ConnectionConfig, requested_channel: str = "") -> str:
+    """Return the requested channel if it is a channel ID, otherwise the connection's channel."""
+    if requested_channel.startswith(CHANNEL_ID_PREFIX):
+        return requested_channel.strip()
+    return str(access.settings.get("channel") or "").strip()

@@ -1,0 +1,1 @@
+"""One simulator per provider, named after its adapter's slug."""

@@ -1,0 +1,1 @@
+"""Serves the simulators: routing, stored state, fault injection and the control API."""

@@ -1,0 +1,1 @@
+"""What several simulators have in common, such as hosted applications, Git repositories and traffic."""
