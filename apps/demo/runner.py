@@ -9,7 +9,7 @@ from django.conf import settings
 
 from apps.accounts.models import Person
 from apps.providers.runners import lifecycle
-from rollback_portal.runner.state import Identity, save_identity
+from rollback_portal.runner.system.state import Identity, save_identity
 
 RUNNER_NAME = "staging-network"
 

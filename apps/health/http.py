@@ -17,8 +17,8 @@ from urllib.parse import urlsplit
 
 from apps.deployments.monitoring_settings import NO_HEADERS, SecretHeaders
 from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute
-from rollback_portal.runner.probes import METHODS as RUNNER_METHODS
-from rollback_portal.runner.probes import ProbeOutcome
+from rollback_portal.runner.targets.probes import METHODS as RUNNER_METHODS
+from rollback_portal.runner.targets.probes import ProbeOutcome
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 from rollback_portal.sdk.outcomes import sanitise_text

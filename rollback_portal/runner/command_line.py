@@ -16,21 +16,22 @@ from http import HTTPStatus
 from pathlib import Path
 
 from rollback_portal.distribution import VERSION
-from rollback_portal.runner import access, local_commands
-from rollback_portal.runner.compose_target import ComposeTarget
-from rollback_portal.runner.configuration import Configuration, load_configuration
-from rollback_portal.runner.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
+from rollback_portal.runner.agent.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
+from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
+from rollback_portal.runner.agent.service import ExitCode, RunnerService, describe_runner
+from rollback_portal.runner.compose.target import ComposeTarget
+from rollback_portal.runner.config.loading import Configuration, load_configuration
 from rollback_portal.runner.installer import commands as installer_commands
 from rollback_portal.runner.installer.host import InstallError
-from rollback_portal.runner.job_context import RunningJob
-from rollback_portal.runner.masking import MIN_SECRET_LENGTH, Masker
-from rollback_portal.runner.output import JobOutput
-from rollback_portal.runner.portal_client import PortalClient, PortalError
+from rollback_portal.runner.local import commands
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION, JobKind
-from rollback_portal.runner.service import ExitCode, RunnerService, describe_runner
-from rollback_portal.runner.service_user import limit_file_access
-from rollback_portal.runner.state import Identity, StateError, load_identity, lock_state_directory, save_identity
-from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
+from rollback_portal.runner.system.masking import MIN_SECRET_LENGTH, Masker
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.system.service_user import limit_file_access
+from rollback_portal.runner.system.state import Identity, StateError, load_identity, lock_state_directory, save_identity
+from rollback_portal.runner.targets import access
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.job_context import RunningJob
 
 logger = logging.getLogger(__name__)
 
@@ -98,7 +99,7 @@ def _build_parser() -> argparse.ArgumentParser:
             add("--url", default=os.environ.get("PORTAL_URL"), help="the portal to enrol with (default: PORTAL_URL)")
             add("--token-file", type=Path, metavar="FILE", help=f"the enrolment token (default: {TOKEN_VARIABLE})")
             add("--ca-file", type=os.path.abspath, metavar="FILE", help="CA certificates to verify the portal with")
-    local_commands.add_parsers(subparsers)
+    commands.add_parsers(subparsers)
     return parser
 
 

@@ -164,7 +164,7 @@ RESTRICTIONS = [
             "rollback_portal/sdk/http_client.py": "the HTTP client of all adapters",
             "rollback_portal/sdk/network/proxy.py": "its tunnel through a corporate proxy",
             "rollback_portal/client/api_client.py": ("the command-line client, which needs only the standard library"),
-            "rollback_portal/runner/portal_client.py": "the runner, which needs only the standard library",
+            "rollback_portal/runner/agent/portal_client.py": "the runner, which needs only the standard library",
         },
         id="HTTP client imports",
     ),

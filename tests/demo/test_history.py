@@ -36,7 +36,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
-from rollback_portal.runner.state import load_identity
+from rollback_portal.runner.system.state import load_identity
 from rollback_portal.simulators import Simulators
 
 

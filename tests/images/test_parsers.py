@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rollback_portal.runner.compose_images import ImageName
+from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.sdk.image_names import parse_image
 from rollback_portal.sdk.shared.oci.challenges import Challenge, parse_challenges
 

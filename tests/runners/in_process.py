@@ -7,11 +7,11 @@ import time
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from rollback_portal.runner.configuration import Configuration, load_configuration
-from rollback_portal.runner.job_context import RunningJob
-from rollback_portal.runner.masking import Masker
-from rollback_portal.runner.output import JobOutput
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.config.loading import Configuration, load_configuration
+from rollback_portal.runner.system.masking import Masker
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.runner.targets.job_context import RunningJob
 from rollback_portal.sdk.runners import Job, JobAttempt, JobResult, JobStatus, RunnerStatus
 
 

@@ -5,8 +5,8 @@ import threading
 
 import pytest
 
-from rollback_portal.runner.output import MAX_STREAMED_BYTES
-from rollback_portal.runner.service import ExitCode
+from rollback_portal.runner.agent.service import ExitCode
+from rollback_portal.runner.system.output import MAX_STREAMED_BYTES
 from tests.descriptors import wait_until_readable
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess, build_job
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from types import SimpleNamespace
 import os, sys
 from rollback_portal.runner import compose_files, compose_history, compose_project, compose_target, locks, state
-from rollback_portal.runner.service_user import switch_user
+from rollback_portal.runner.system.service_user import switch_user
 
 os.chdir(sys.argv[1])
 switch_user({RUNNER_ID}, {RUNNER_ID}, keep_file_access=sys.argv[2] == "True")

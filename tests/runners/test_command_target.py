@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from apps.providers.registry import get_provider
-from rollback_portal.runner.command_target import parse_target
-from rollback_portal.runner.targets import ConfigurationError
+from rollback_portal.runner.targets.base import ConfigurationError
+from rollback_portal.runner.targets.command import parse_target
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, OutcomeKind
 from rollback_portal.sdk.runners import Job, JobKind, JobResult, JobStatus
 from tests.runners.in_process import InProcessRunner

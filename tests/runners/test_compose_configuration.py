@@ -11,13 +11,13 @@ from unittest.mock import Mock
 import pytest
 
 from rollback_portal.adapters.compose.provider import Compose
-from rollback_portal.runner.compose_configuration import parse_assignments
-from rollback_portal.runner.compose_history import MAX_RELEASES, History, Switch, compute_reference
-from rollback_portal.runner.compose_images import Image
-from rollback_portal.runner.compose_project import ComposeFiles, ProjectConfig
-from rollback_portal.runner.compose_restore import edit_assignments
-from rollback_portal.runner.local_target import ListedRelease, LocalStatus
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.compose.configuration import parse_assignments
+from rollback_portal.runner.compose.history import MAX_RELEASES, History, Switch, compute_reference
+from rollback_portal.runner.compose.images import Image
+from rollback_portal.runner.compose.project import ComposeFiles, ProjectConfig
+from rollback_portal.runner.compose.restore import edit_assignments
+from rollback_portal.runner.local.target import ListedRelease, LocalStatus
+from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.sdk.contract import ActionCall
 from rollback_portal.sdk.shared import runner_jobs
 

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rollback_portal.runner import compose_files
-from rollback_portal.runner.compose_history import History
-from rollback_portal.runner.compose_images import Image, ImageName
-from rollback_portal.runner.compose_target import parse_target
+from rollback_portal.runner.compose import files
+from rollback_portal.runner.compose.history import History
+from rollback_portal.runner.compose.images import Image, ImageName
+from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind
-from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
 
 
 @pytest.mark.parametrize(
@@ -34,9 +34,9 @@ def test_image_names_are_normalised(text, key, has_version_tag):
 
 @given(st.text(alphabet="a: #-\r\n\udcff"))
 def test_removing_a_hold_restores_the_file(text):
-    held_text = compose_files.add_hold(text, {"web": "sha256:ab", "on": "shop@sha256:cd"})
-    assert compose_files.list_held_services(held_text) == ["on", "web"]
-    assert compose_files.remove_hold(held_text) == text
+    held_text = files.add_hold(text, {"web": "sha256:ab", "on": "shop@sha256:cd"})
+    assert files.list_held_services(held_text) == ["on", "web"]
+    assert files.remove_hold(held_text) == text
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_removing_a_hold_restores_the_file(text):
     ],
 )
 def test_setting_a_variable_changes_only_its_value(before, after):
-    assert compose_files.set_variable(before, "TAG", "1") == after
+    assert files.set_variable(before, "TAG", "1") == after
 
 
 def test_writing_follows_a_link_and_keeps_the_mode(tmp_path):
@@ -58,7 +58,7 @@ def test_writing_follows_a_link_and_keeps_the_mode(tmp_path):
     shared.write_text("TAG=2\n")
     shared.chmod(0o600)
     link.symlink_to(shared)
-    compose_files.write_file(link, "TAG=1\n")
+    files.write_file(link, "TAG=1\n")
     assert (link.is_symlink(), shared.read_text(), shared.stat().st_mode & 0o777) == (True, "TAG=1\n", 0o600)
 
 

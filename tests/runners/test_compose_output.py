@@ -4,12 +4,12 @@ import time
 
 import pytest
 
-from rollback_portal.runner.compose_project import Project, describe_failure
-from rollback_portal.runner.compose_target import parse_target
-from rollback_portal.runner.job_context import RunningJob
-from rollback_portal.runner.masking import Masker
-from rollback_portal.runner.output import JobOutput
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.compose.project import Project, describe_failure
+from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.system.masking import Masker
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.runner.targets.job_context import RunningJob
 from tests.runners.support.fake_engine import find_compose
 
 UP_OUTPUT = """\

@@ -9,13 +9,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from rollback_portal.runner.compose_history import History, compute_reference
-from rollback_portal.runner.compose_images import Image
-from rollback_portal.runner.compose_project import Project, Role
-from rollback_portal.runner.compose_state import ProjectState
-from rollback_portal.runner.compose_target import parse_target
+from rollback_portal.runner.compose.history import History, compute_reference
+from rollback_portal.runner.compose.images import Image
+from rollback_portal.runner.compose.project import Project, Role
+from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import JobResult, JobStatus
-from rollback_portal.runner.targets import ConfigurationError
+from rollback_portal.runner.targets.base import ConfigurationError
 
 APP, STORE, JOB, OTHER = Role.APPLICATION, Role.DATA_STORE, Role.JOB, Role.OTHER
 SHOP = "acme/shop:1.2"

@@ -13,10 +13,15 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from rollback_portal.runner import http_connection
-from rollback_portal.runner.http_messages import MAX_REQUEST_BYTES, InvalidMessageError, RoutedRequest, parse_url
-from rollback_portal.runner.http_target import parse_target
-from rollback_portal.runner.targets import ConfigurationError
+from rollback_portal.runner.network import http_connection
+from rollback_portal.runner.network.http_messages import (
+    MAX_REQUEST_BYTES,
+    InvalidMessageError,
+    RoutedRequest,
+    parse_url,
+)
+from rollback_portal.runner.targets.base import ConfigurationError
+from rollback_portal.runner.targets.http import parse_target
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.http_client import (
     Limits,

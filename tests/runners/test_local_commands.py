@@ -9,9 +9,9 @@ import threading
 
 import pytest
 
-from rollback_portal.runner.local_session import read_environment_file
-from rollback_portal.runner.local_target import ListedRelease, LocalStatus
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.local.session import read_environment_file
+from rollback_portal.runner.local.target import ListedRelease, LocalStatus
+from rollback_portal.runner.targets.base import JobRejectedError
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess
 from tests.runners.processes import wait_until
 

@@ -4,7 +4,7 @@ import base64
 import random
 from urllib.parse import quote
 
-from rollback_portal.runner.masking import MASK, Masker
+from rollback_portal.runner.system.masking import MASK, Masker
 
 SECRETS = ["pä$$/w0rd+x", "first-line\nsecond-line", "postgres://app:hunter%40two@db/shop"]
 LEAKS = [*SECRETS, "second-line", "hunter@two", quote(SECRETS[0], safe=""), "ftp://me:unlisted@host"]

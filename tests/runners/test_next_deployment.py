@@ -11,8 +11,8 @@ from dataclasses import replace
 
 import pytest
 
-from rollback_portal.runner import compose_files
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.compose import files as compose_files
+from rollback_portal.runner.targets.base import JobRejectedError
 from tests.runners.support.compose_layouts import BAD, FIX, GOOD, SELECTIONS, SUPPLIES, TAG, Supply, Team
 from tests.runners.support.fake_engine import find_compose
 

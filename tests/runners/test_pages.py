@@ -17,7 +17,7 @@ from apps.accounts.models import Person
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import installation, lifecycle
-from rollback_portal.runner.configuration import load_configuration
+from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.protocol import JobKind
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

@@ -10,10 +10,10 @@ import pytest
 
 from apps.providers.connections.credentials import load_config
 from apps.providers.registry import get_provider
-from rollback_portal.runner.postgres_target import PostgresTarget, parse_target
+from rollback_portal.runner.agent.reporting import MAX_RESULT_BYTES
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
-from rollback_portal.runner.reporting import MAX_RESULT_BYTES
-from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.postgres import PostgresTarget, parse_target
 from rollback_portal.sdk import ConnectionConfig, ProviderError
 from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.shared.catalogue import reader

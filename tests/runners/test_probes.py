@@ -26,9 +26,9 @@ from apps.readiness.evaluation import evaluate
 from apps.releases.verification import sampling
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.runner import probes
 from rollback_portal.runner.protocol import Job, JobKind, JobStatus
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.targets import probes
+from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.sdk.network.runner_transport import Mutation
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory

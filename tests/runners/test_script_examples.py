@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
-from rollback_portal.runner.script_target import parse_target
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.runner.targets.script import parse_target
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The examples are for Linux servers.")
 

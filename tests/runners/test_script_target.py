@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
-from rollback_portal.runner.script_target import UNFINISHED_FILE, parse_target
-from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
+from rollback_portal.runner.targets.script import UNFINISHED_FILE, parse_target
 
 TABLE = {"list": ["/list"], "current": ["/current"], "rollback": ["/bin/true", "{release}"]}
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection, Runner
-from rollback_portal.runner.http_messages import InvalidMessageError, parse_url
+from rollback_portal.runner.network.http_messages import InvalidMessageError, parse_url
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.runners import JobKind
 

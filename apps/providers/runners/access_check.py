@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from rollback_portal.runner.access import CHECK_OPERATION, CHECK_TIMEOUT_SECONDS, INVENTORY_FLAG, AccessKind
+from rollback_portal.runner.targets.access import CHECK_OPERATION, CHECK_TIMEOUT_SECONDS, INVENTORY_FLAG, AccessKind
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding, Provider, ProviderError
 from rollback_portal.sdk.runners import Job, RunnerStatus
 from rollback_portal.sdk.shared import runner_jobs

@@ -9,9 +9,9 @@ from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.providers.runners.channel import DatabaseChannel
 from apps.providers.runners.environments import EnvironmentRef, get_denial
-from rollback_portal.runner import probes
-from rollback_portal.runner.http_messages import Endpoint, InvalidMessageError
-from rollback_portal.runner.probes import ProbeOutcome
+from rollback_portal.runner.network.http_messages import Endpoint, InvalidMessageError
+from rollback_portal.runner.targets import probes
+from rollback_portal.runner.targets.probes import ProbeOutcome
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION

@@ -7,7 +7,7 @@ from dataclasses import replace
 from rollback_portal.adapters.command.executor import CommandExecutor, CommandNotAllowedError, CommandResult
 from rollback_portal.adapters.command.local_executor import LocalExecutor
 from rollback_portal.adapters.command.runner_executor import RunnerExecutor
-from rollback_portal.runner.command_allowlist import DEFINITION_CHANGED_MESSAGE, CommandSummary
+from rollback_portal.runner.commands.allowlist import DEFINITION_CHANGED_MESSAGE, CommandSummary
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcome
 

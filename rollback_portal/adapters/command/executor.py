@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from rollback_portal.runner.command_allowlist import CommandSummary, fill_placeholders
+from rollback_portal.runner.commands.allowlist import CommandSummary, fill_placeholders
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,

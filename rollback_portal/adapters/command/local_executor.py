@@ -22,10 +22,10 @@ from rollback_portal.adapters.command.executor import (
     CommandResult,
     get_arguments,
 )
-from rollback_portal.runner import processes
-from rollback_portal.runner.command_allowlist import CommandSummary, parse_group
-from rollback_portal.runner.tables import BASE_ENVIRONMENT, Table
-from rollback_portal.runner.targets import ConfigurationError, JobRejectedError
+from rollback_portal.runner.commands.allowlist import CommandSummary, parse_group
+from rollback_portal.runner.config.tables import BASE_ENVIRONMENT, Table
+from rollback_portal.runner.system import processes
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,

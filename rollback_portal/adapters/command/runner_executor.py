@@ -13,8 +13,8 @@ from rollback_portal.adapters.command.executor import (
     format_command_line,
     get_arguments,
 )
-from rollback_portal.runner.command_allowlist import CommandSummary, format_unknown_command
-from rollback_portal.runner.command_tools import ExitKind
+from rollback_portal.runner.commands.allowlist import CommandSummary, format_unknown_command
+from rollback_portal.runner.commands.tools import ExitKind
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.http_client import InvalidResponseError
 from rollback_portal.sdk.outcomes import sanitise_text

@@ -22,7 +22,7 @@ from rollback_portal.instance.terminal import (
     timed_step,
     translate_resource_errors,
 )
-from rollback_portal.runner.state import load_identity, save_identity
+from rollback_portal.runner.system.state import load_identity, save_identity
 
 READY_TIMEOUT_SECONDS = 90.0  # for the web server and a worker
 SIMULATORS_TIMEOUT_SECONDS = 30.0

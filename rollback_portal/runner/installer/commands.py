@@ -7,13 +7,13 @@ import os
 from pathlib import Path
 
 from rollback_portal.distribution import PACKAGE
-from rollback_portal.runner.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
+from rollback_portal.runner.agent.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
+from rollback_portal.runner.agent.service import ExitCode
 from rollback_portal.runner.installer import systemd
 from rollback_portal.runner.installer.host import Host, InstallError, Manifest
 from rollback_portal.runner.installer.install import Installer
 from rollback_portal.runner.installer.planning import InstallRequest, build_plan
 from rollback_portal.runner.installer.uninstall import uninstall
-from rollback_portal.runner.service import ExitCode
 
 
 def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:

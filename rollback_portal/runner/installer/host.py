@@ -16,9 +16,9 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from rollback_portal.runner.compose_project import DOCKER_CONFIG_DIRECTORY
-from rollback_portal.runner.state import IDENTITY_FILE
-from rollback_portal.runner.tables import BASE_ENVIRONMENT
+from rollback_portal.runner.compose.project import DOCKER_CONFIG_DIRECTORY
+from rollback_portal.runner.config.tables import BASE_ENVIRONMENT
+from rollback_portal.runner.system.state import IDENTITY_FILE
 
 USER = "rollback-runner"
 SERVICE = "rollback-portal-runner"

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from rollback_portal.runner.agent.portal_client import PortalClient
 from rollback_portal.runner.installer import discovery, systemd
 from rollback_portal.runner.installer.config_file import ConfigFile
 from rollback_portal.runner.installer.host import SERVICE, USER, Host, InstallError, Manifest, compute_hash
-from rollback_portal.runner.portal_client import PortalClient
 from rollback_portal.runner.protocol import JobKind
 
 CERTIFICATE_RE = re.compile(rb"-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----")

@@ -6,8 +6,8 @@ import json
 import sys
 from typing import TextIO
 
-from rollback_portal.runner.compose_project import Role
-from rollback_portal.runner.compose_roles import CORRECTION_ADVICE, Classification
+from rollback_portal.runner.compose.project import Role
+from rollback_portal.runner.compose.roles import CORRECTION_ADVICE, Classification
 from rollback_portal.runner.installer.config_file import ConfigFile
 from rollback_portal.runner.installer.host import InstallError
 

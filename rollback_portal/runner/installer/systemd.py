@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rollback_portal.runner.installer.host import SERVICE, USER, Host, InstallError, replace_file
-from rollback_portal.runner.service_user import FileCapability
+from rollback_portal.runner.system.service_user import FileCapability
 
 SETUP_SERVICE = f"{SERVICE}-setup"
 HOME_DIRECTORIES = ("/home", "/root", "/run/user")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from rollback_portal.runner.installer import systemd
 from rollback_portal.runner.installer.host import SERVICE, USER, Host, InstallError, Manifest
-from rollback_portal.runner.local_journal import JOURNAL_DIRECTORY, PENDING_SUFFIX
+from rollback_portal.runner.local.journal import JOURNAL_DIRECTORY, PENDING_SUFFIX
 
 
 def uninstall(host: Host, *, is_dry_run: bool, discard_unreported: bool) -> None:

@@ -10,7 +10,7 @@ import ssl
 
 import certifi
 
-from rollback_portal.runner.tls import create_context, load_client_certificate
+from rollback_portal.runner.network.tls import create_context, load_client_certificate
 
 __all__ = ["InvalidCertificateError", "create_ssl_context", "extract_ca_pem", "load_client_certificate"]
 

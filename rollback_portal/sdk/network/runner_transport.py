@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from rollback_portal.runner.http_messages import (
+from rollback_portal.runner.network.http_messages import (
     MAX_RESPONSE_BYTES,
     READ_OPERATION,
     WRITE_OPERATION,

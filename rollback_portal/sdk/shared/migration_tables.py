@@ -11,7 +11,7 @@ from typing import Any
 
 from psycopg import sql
 
-from rollback_portal.runner.migration_tools import MIGRATION_TOOLS, MigrationTool, find_tool
+from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS, MigrationTool, find_tool
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.declarations import Check, Parameter
 from rollback_portal.sdk.outcomes import sanitise_text

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from rollback_portal.runner.reporting import MAX_GRANT_SECONDS
+from rollback_portal.runner.agent.reporting import MAX_GRANT_SECONDS
 from tests.faults.evidence import Violation
 from tests.faults.runner.site import GOOD_RELEASE, ScriptExecution
 

@@ -13,8 +13,9 @@ import pytest
 
 from apps.providers.connections import lifecycle
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.runner import command_tools, processes, psql_scripts
-from rollback_portal.runner.command_denylist import get_denial_reason
+from rollback_portal.runner.commands import psql_scripts, tools
+from rollback_portal.runner.commands.denylist import get_denial_reason
+from rollback_portal.runner.system import processes
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -339,7 +340,7 @@ TOOL_OUTPUT_CASES = [
     ("tool", "code", "output", "kind"), TOOL_OUTPUT_CASES, ids=[f"{s[0]}-{s[1]}-{s[2][:24]}" for s in TOOL_OUTPUT_CASES]
 )
 def test_tool_exit_code_and_output_are_classified(tool: str, code: int, output: str, kind: OutcomeKind) -> None:
-    assert OutcomeKind(command_tools.classify_exit(command_tools.TOOLS[tool], code, output)[0]) is kind
+    assert OutcomeKind(tools.classify_exit(tools.TOOLS[tool], code, output)[0]) is kind
 
 
 @pytest.mark.parametrize(
@@ -362,7 +363,7 @@ def test_failed_sql_script_counts_as_rolled_back_only_without_own_commit(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "down.sql").write_text(script)
-    args = [*command_tools.TOOLS["psql"].required_args, "-fdown.sql"]
+    args = [*tools.TOOLS["psql"].required_args, "-fdown.sql"]
     allow("migrate", "import sys; print('ERROR: there is no table'); sys.exit(3)", tool="psql", args=args)
     outcome = runner.apply(access, command_call("migrate"), attempt_context)
     assert outcome.kind is kind, outcome.message
@@ -404,12 +405,10 @@ def test_destructive_commands_cannot_be_allowlisted() -> None:
     assert [
         (tool, args)
         for tool, args in FORBIDDEN_COMMANDS
-        if not get_denial_reason(command_tools.TOOLS[tool], ["/bin/it", *args])
+        if not get_denial_reason(tools.TOOLS[tool], ["/bin/it", *args])
     ] == []
     assert [
-        (tool, args)
-        for tool, args in ALLOWED_COMMANDS
-        if get_denial_reason(command_tools.TOOLS[tool], ["/bin/it", *args])
+        (tool, args) for tool, args in ALLOWED_COMMANDS if get_denial_reason(tools.TOOLS[tool], ["/bin/it", *args])
     ] == []
 
 
@@ -481,8 +480,8 @@ def test_destructive_tool_is_detected_behind_wrappers() -> None:
         [shlex.split(line) for line in text.strip().splitlines()]
         for text in (FORBIDDEN_COMMAND_LINES, ALLOWED_COMMAND_LINES)
     )
-    assert [line for line in forbidden_lines if not get_denial_reason(command_tools.TOOLS["other"], line)] == []
-    assert [line for line in allowed_lines if get_denial_reason(command_tools.TOOLS["other"], line)] == []
+    assert [line for line in forbidden_lines if not get_denial_reason(tools.TOOLS["other"], line)] == []
+    assert [line for line in allowed_lines if get_denial_reason(tools.TOOLS["other"], line)] == []
 
 
 def test_configured_environment_variable_can_make_command_forbidden(

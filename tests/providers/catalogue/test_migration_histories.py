@@ -7,7 +7,7 @@ from psycopg.rows import dict_row
 
 from apps.databases.evidence import AssessedChange
 from apps.rollbacks.planning.schema_changes import list_pipeline_findings
-from rollback_portal.runner.catalogue_query import MAX_HISTORY_ENTRIES
+from rollback_portal.runner.postgres.catalogue_query import MAX_HISTORY_ENTRIES
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
 from rollback_portal.sdk.shared.catalogue import reader
 from rollback_portal.sdk.shared.catalogue.changes import Severity

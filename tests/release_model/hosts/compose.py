@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from rollback_portal.runner.compose_history import compute_reference
+from rollback_portal.runner.compose.history import compute_reference
 from rollback_portal.runner.protocol import JobResult
 from tests.release_model.hosts.base import HostContext
 from tests.release_model.hosts.own_server import OwnServer, build_process_result

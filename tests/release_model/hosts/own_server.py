@@ -11,8 +11,8 @@ from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.providers.runners.lifecycle import create_runner
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.runner.job_context import RunningJob
 from rollback_portal.runner.protocol import JobResult, JobStatus
+from rollback_portal.runner.targets.job_context import RunningJob
 from tests.providers.factories import ConnectionFactory
 from tests.release_model.hosts.base import Host, HostContext
 from tests.release_model.journal import Build

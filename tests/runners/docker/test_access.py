@@ -18,9 +18,9 @@ from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.engine import loop
 from apps.timeline.models import Event
 from rollback_portal.client_zipapp import build_archive
-from rollback_portal.runner.configuration import load_configuration
-from rollback_portal.runner.history_recorder import HistoryRecorder
-from rollback_portal.runner.local_target import list_local_targets
+from rollback_portal.runner.agent.history_recorder import HistoryRecorder
+from rollback_portal.runner.config.loading import load_configuration
+from rollback_portal.runner.local.target import list_local_targets
 from tests.deployments.support.release_verdicts import check_gate
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.processes import RunnerProcess, wait_until

@@ -17,9 +17,9 @@ from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.runner.compose_files import add_hold
-from rollback_portal.runner.compose_project import Project
-from rollback_portal.runner.compose_rollback import Rollback as ComposeRollback
+from rollback_portal.runner.compose.files import add_hold
+from rollback_portal.runner.compose.project import Project
+from rollback_portal.runner.compose.rollback import Rollback as ComposeRollback
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import OrganisationFactory, PersonFactory

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.runner.compose_target import parse_target
+from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
-from rollback_portal.runner.targets import JobRejectedError
+from rollback_portal.runner.targets.base import JobRejectedError
 from tests.instance.watching import eventually
 from tests.runners.docker.host import TeamProject, build_job, build_service
 from tests.runners.support.target import registry

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.distribution import ROOT
+from rollback_portal.runner.agent.systemd_notify import notify_ready
 from rollback_portal.runner.installer import systemd
 from rollback_portal.runner.installer.host import Host
-from rollback_portal.runner.systemd_notify import notify_ready
 
 DEPLOY_USER_ID = 54321
 EDIT_AS_RUNNER = """

@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from rollback_portal.runner.compose_target import parse_target
+from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind
 from tests.runners.support.fake_engine import FakeEngine
 

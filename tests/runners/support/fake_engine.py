@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from pathlib import Path
 
-from rollback_portal.runner.compose_images import ImageName
+from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.protocol import JobResult, JobStatus
 
 PROJECT_PLACEHOLDER = "<project>"

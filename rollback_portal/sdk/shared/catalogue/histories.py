@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from rollback_portal.runner.migration_tools import MigrationTool, UnknownVersions, find_tool
+from rollback_portal.runner.postgres.migration_tools import MigrationTool, UnknownVersions, find_tool
 from rollback_portal.sdk.capabilities.catalogue import (
     CatalogueSnapshot,
     MigrationHistory,

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 
-from rollback_portal.runner.catalogue_query import (
+from rollback_portal.runner.postgres.catalogue_query import (
     CATALOGUE_QUERY,
     CONNECTION_FAILED_EXIT_CODE,
     HISTORY_KIND,
@@ -17,7 +17,7 @@ from rollback_portal.runner.catalogue_query import (
     READ_TIMEOUT_SECONDS,
     SETTINGS_STATEMENTS,
 )
-from rollback_portal.runner.migration_tools import MIGRATION_TOOLS
+from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot, MigrationHistory
 from rollback_portal.sdk.contract import ProviderError
 

@@ -1,0 +1,1 @@
+"""The rules for allowlisted commands, on a runner and on a worker."""

@@ -1,0 +1,1 @@
+"""The Docker Compose target: its releases, configuration and rollback."""

@@ -1,0 +1,186 @@
+"""Reads and edits a Compose project's files, preserving every byte that an edit does not concern."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from rollback_portal.runner.system.service_user import has_only_file_capabilities
+from rollback_portal.runner.targets.access import get_user_name
+from rollback_portal.runner.targets.base import JobRejectedError
+
+HOLD_START, HOLD_END = "# BEGIN Rollback Portal hold", "# END Rollback Portal hold"
+HOLD_PATTERN = re.compile(rf"\n?^{HOLD_START}\r?\n.*?^{HOLD_END}(\r?\n|\Z)", re.MULTILINE | re.DOTALL)
+# Never set by the team, so Compose prints this name in a warning on every command that loads the hold.
+HOLD_WARNING_VARIABLE = "ROLLBACK_PORTAL_HOLD_BLOCKS_NEW_IMAGES_UNTIL_YOU_REMOVE_IT"
+REPLACED_IMAGES_PREFIX = "# Replaces: "
+
+
+def read_file(path: Path) -> str | None:
+    """Return a file's text without altering any byte, or None if it does not exist. Raises JobRejectedError."""
+    try:
+        return path.read_bytes().decode(errors="surrogateescape")
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise JobRejectedError(f"The runner cannot read {path} ({error.strerror}).") from None
+
+
+def find_assignment(env_text: str, name: str) -> re.Match[str] | None:
+    """Return the last assignment to `name` in an env file. Its group `value` excludes a trailing comment."""
+    # Matches `[export] NAME=value` or `NAME: value`, where the value is double-quoted, single-quoted or bare.
+    pattern = rf"""^[ \t]*(?:export[ \t]+)?{name}[ \t]*[=:][ \t]*(?P<value>"[^"\n]*"|'[^'\n]*'|\S*)"""
+    matches = list(re.finditer(pattern, env_text, re.MULTILINE))
+    return matches[-1] if matches else None
+
+
+def set_variable(env_text: str, name: str, value: str) -> str:
+    """Return an env file with a new value. An existing line is edited, so that a deployment script still finds it."""
+    if assignment := find_assignment(env_text, name):
+        value_start, value_end = assignment.span("value")
+        return env_text[:value_start] + value + env_text[value_end:]
+    separator = "\n" if env_text and not env_text.endswith("\n") else ""
+    return f"{env_text}{separator}{name}={value}\n"
+
+
+def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Collection[str] = ()) -> str:
+    """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image.
+
+    `replaced_images` identifies the images that the services would have without the hold.
+    """
+    lines = [compose_text] if compose_text else []
+    lines += [
+        HOLD_START,
+        "# These services were rolled back, and ignore new images while this block exists.",
+        "# To deploy again, roll forward in the portal, or delete this block (or the file, if it has nothing else).",
+        REPLACED_IMAGES_PREFIX + " ".join(sorted(replaced_images)),
+    ]
+    stripped_lines = [line.strip() for line in compose_text.splitlines()]
+    has_content = any(line and not line.startswith("#") for line in stripped_lines)
+    if has_content:
+        lines.append("---")  # separates the two YAML documents
+    lines += [f"x-rollback-portal-warning: ${HOLD_WARNING_VARIABLE}", "services:"]
+    for service, image in sorted(images.items()):
+        has_digest = "@" in image  # otherwise it is a local image ID, which cannot be pulled
+        pull_policy = "missing" if has_digest else "never"
+        # Resetting `build` stops Compose from building over the pinned image.
+        lines += [f'  "{service}":', f"    image: {image}", f"    pull_policy: {pull_policy}", "    build: !reset null"]
+    lines.append(HOLD_END)
+    return "\n".join(lines) + "\n"
+
+
+def remove_hold(compose_text: str) -> str:
+    """Return a Compose file without its hold, the block of image pins that `add_hold` appended."""
+
+    def get_replacement(hold: re.Match[str]) -> str:
+        # The match includes the newlines on both sides, so restore one between the surrounding lines.
+        is_between_lines = hold.start() > 0 and hold.end() < len(compose_text)
+        return "\n" if is_between_lines else ""
+
+    return HOLD_PATTERN.sub(get_replacement, compose_text)
+
+
+def list_held_services(compose_text: str) -> list[str]:
+    """Return the services in a Compose file's hold, the block in which a rollback pins their images."""
+    hold = HOLD_PATTERN.search(compose_text)
+    if not hold:
+        return []
+    # Service names are the block's only quoted keys.
+    return re.findall(r"""^ +["']([^"']+)["']:""", hold.group(), re.MULTILINE)
+
+
+def list_replaced_images(compose_text: str) -> list[str]:
+    """Return the `replaced_images` of a Compose file's hold. Runners up to 0.6.0 did not record them."""
+    line = re.search(rf"^{HOLD_START}.*?^{REPLACED_IMAGES_PREFIX}([^\n]*)", compose_text, re.MULTILINE | re.DOTALL)
+    return line[1].split() if line else []
+
+
+def is_writable(path: Path) -> bool:
+    """Return whether `write_file` can be expected to write the file. Only a new one needs a writable directory."""
+    path = path.resolve()
+    return os.access(path if path.exists() else path.parent, os.W_OK)
+
+
+def require_writable(files: Mapping[Path, str | None]) -> None:
+    """Raise JobRejectedError unless the runner may write each file, or delete it if its new text is None."""
+    blocked_paths = []
+    for path, text in files.items():
+        if text is None:
+            if not os.access(path.parent, os.W_OK):
+                blocked_paths.append(f"{path.parent}, to delete {path.name}")
+        elif not is_writable(_resolve_trusted_links(path)):
+            description = str(path) if path.exists() else f"{path.parent}, to create {path.name}"
+            blocked_paths.append(description)
+    if blocked_paths:
+        path_list = " and ".join(blocked_paths)
+        raise JobRejectedError(
+            f"The runner needs write access to {path_list}. Grant it to the user {get_user_name()}. "
+            "Under systemd, also run “runner.pyz install --writable DIR” for its directory."
+        )
+
+
+def write_file(path: Path, text: str | None) -> None:
+    """Replace a file atomically, keeping its owner, its mode and links to it. None deletes it.
+
+    The file is overwritten instead if the runner may not replace it or could not keep its owner. Raises OSError, or
+    JobRejectedError for an untrusted link.
+    """
+    if text is None:
+        path.unlink(missing_ok=True)
+        return
+    path = _resolve_trusted_links(path)
+    content = text.encode(errors="surrogateescape")
+    exists = path.exists()
+    if exists and not os.access(path.parent, os.W_OK):
+        _write_in_place(path, content)
+        return
+
+    owner = path.stat() if exists else path.parent.stat()  # a new file gets its directory's owner
+    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".rollback-portal-") as directory:
+        staged = Path(directory) / path.name
+        _write_in_place(staged, content)
+        staged.chmod(0o644)  # the team's deployment user must be able to read a new file
+        if exists:
+            shutil.copymode(path, staged)
+        try:
+            os.chown(staged, owner.st_uid, owner.st_gid)
+        except PermissionError:
+            if exists:  # a rename would take the file away from its owner
+                _write_in_place(path, content)
+                return
+        staged.replace(path)
+
+
+def _resolve_trusted_links(path: Path) -> Path:
+    """Resolve symlinks. Raises JobRejectedError for one that belongs to neither root nor the owner of its target.
+
+    If the runner can bypass file permissions, such a link would let a user make it overwrite someone else's file.
+    """
+    target = path.resolve()
+    if not has_only_file_capabilities():
+        return target
+    nearest_existing_path = next(candidate for candidate in (target, *target.parents) if candidate.exists())
+    target_owner_id = nearest_existing_path.stat().st_uid
+    trusted_user_ids = (0, target_owner_id)
+    link = path
+    while link.is_symlink():
+        if link.lstat().st_uid not in trusted_user_ids:
+            raise JobRejectedError(
+                f"{link} is a link to {target}, which belongs to another user. If the runner should edit that file, "
+                f"run “sudo chown --no-dereference root {link}”."
+            )
+        link = link.parent / link.readlink()
+    return target
+
+
+def _write_in_place(path: Path, content: bytes) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+    with open(descriptor, "wb") as file:
+        file.write(content)
+        file.truncate()
+        file.flush()
+        os.fsync(file.fileno())

@@ -1,0 +1,475 @@
+"""Reads a Compose project through the Docker CLI: its files, configuration, containers and local images."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+import tempfile
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from enum import StrEnum
+from pathlib import Path
+from typing import IO, Any, NamedTuple
+
+from rollback_portal.runner.compose.files import HOLD_WARNING_VARIABLE, find_assignment, read_file
+from rollback_portal.runner.compose.images import Image, ImageName, is_series_of, shorten_id
+from rollback_portal.runner.compose.output import PROGRESS_PATTERN, redact_output
+from rollback_portal.runner.protocol import JobResult, JobStatus
+from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
+from rollback_portal.runner.targets.base import JobContext, JobRejectedError
+
+LABEL_PREFIX = "com.docker.compose."
+DOCKER_CONFIG_DIRECTORY = "/etc/rollback-portal/docker"  # writable only by root
+DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+OVERRIDE_FILES = (
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+)
+CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
+STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
+ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
+MAX_ERROR_LINE_LENGTH = 300
+MAX_VERSION_LENGTH = 80
+MAX_COMMIT_LENGTH = 64
+
+
+class Role(StrEnum):
+    """What a service is to a rollback, which changes only the application."""
+
+    APPLICATION = "application"
+    DATA_STORE = "data_store"
+    JOB = "job"
+    OTHER = "other"
+
+    @property
+    def label(self) -> str:
+        return self.replace("_", " ")
+
+
+class ComposeFiles(NamedTuple):
+    """The files that Compose loads, and the file that takes precedence, which may not exist yet."""
+
+    loaded: list[Path]
+    override: Path
+
+
+@dataclass(frozen=True)
+class ProjectSettings:
+    """How the team runs Compose. Empty values leave the choice to Compose."""
+
+    directory: Path
+    name: str
+    files: tuple[str, ...]
+    env_file: str
+    services: tuple[str, ...]
+    compose_command: tuple[str, ...]
+    variables: Mapping[str, str]
+    roles: Mapping[str, Role] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Container:
+    """A service's container. `problem` completes "<service> …" and is empty if the container is healthy."""
+
+    number: str  # among the service's replicas
+    image_id: str
+    image_name: str
+    created_at: str
+    problem: str
+    restarts: int
+    is_crashing: bool
+    has_health_check: bool
+    config_files: tuple[str, ...]
+    env_files: tuple[str, ...]
+    settings: Mapping[str, str] = field(repr=False)  # see `parse_process_settings`
+    is_running: bool
+    has_completed: bool  # exited with code 0
+    run_time: timedelta
+    ports: frozenset[int]  # those that it exposes
+    declares_volume: bool
+
+
+@dataclass(frozen=True)
+class ProjectConfig:
+    """The output of `docker compose config`. It contains secrets."""
+
+    name: str
+    services: Mapping[str, Mapping[str, Any]]
+    jobs: frozenset[str] = frozenset()  # once the project's services are classified
+
+    def get_image(self, service: str) -> str:
+        """Return the image name, which Compose generates for a service that only has `build`."""
+        return str(self.services[service].get("image") or f"{self.name}-{service}")
+
+    def list_services_sharing_image(self, service: str) -> list[str]:
+        """Return the services that have this one's image name, including itself."""
+        name = ImageName.parse(self.get_image(service))
+        return [other for other in self.services if ImageName.parse(self.get_image(other)) == name]
+
+    def is_built(self, service: str) -> bool:
+        """Return whether `up --build` builds the service's image, possibly for another service."""
+        return any("build" in self.services[other] for other in self.list_services_sharing_image(service))
+
+    def is_always_built(self, service: str) -> bool:
+        """Return whether even a plain `up` builds the service's image."""
+        policies = [self.services[other].get("pull_policy") for other in self.list_services_sharing_image(service)]
+        return "build" in policies
+
+    @property
+    def one_off_services(self) -> set[str]:
+        """Services that are not expected to keep running, such as migrations."""
+        names = set(self.jobs)
+        for name, service in self.services.items():
+            deploy = service.get("deploy") or {}
+            if service.get("scale") == 0 or deploy.get("replicas") == 0:
+                names.add(name)
+            dependencies = service.get("depends_on")
+            for dependency_name, dependency in dependencies.items() if isinstance(dependencies, Mapping) else ():
+                if dependency.get("condition") == "service_completed_successfully":
+                    names.add(dependency_name)
+        return names
+
+
+class Project:
+    """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read.
+
+    `ProjectState.read` sets `roles` and `proxies`, and `selected_services` if containers run behind other profiles.
+    """
+
+    def __init__(self, settings: ProjectSettings, context: JobContext) -> None:
+        self.settings = settings
+        self.context = context
+        self.env_path = settings.directory / (settings.env_file or ".env")
+        self.roles: Mapping[str, Role] = {}
+        self.proxies: Collection[str] = ()
+        self.selected_services: Collection[str] = ()
+
+    def run_docker(self, *arguments: str, capture: bool = True) -> JobResult:
+        """Run the Docker CLI."""
+        return self._run(["docker", *arguments], {}, capture)
+
+    def run_compose(self, *arguments: str) -> JobResult:
+        """Run Compose as the team does, and log its progress once it has ended."""
+        result = self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=True)
+        for line in PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}"):
+            self.context.log(line)
+        return redact_output(result)
+
+    def list_files(self) -> ComposeFiles:
+        """Return the files that Compose loads, and the one that takes precedence, which may not exist yet."""
+        directory = self.settings.directory
+        if names := self._list_configured_files():
+            paths = [directory / name for name in names]
+            return ComposeFiles(loaded=paths, override=paths[-1])
+
+        base = self._find_default_file()
+        for name in OVERRIDE_FILES:
+            override = directory / name
+            if override.exists():
+                return ComposeFiles(loaded=[base, override], override=override)
+        return ComposeFiles(loaded=[base], override=base.with_suffix(f".override{base.suffix}"))
+
+    def list_env_files(self) -> list[Path]:
+        """Return the env files from which Compose interpolates. A new variable belongs in the last."""
+        if names := self.settings.env_file or self.settings.variables.get("COMPOSE_ENV_FILES"):
+            return [self.settings.directory / name for name in names.split(",")]
+        return list(dict.fromkeys([self.env_path, self.list_files().loaded[0].with_name(".env")]))
+
+    def _list_configured_files(self) -> list[str]:
+        """Return the file names from the runner's settings or else from COMPOSE_FILE, if either is set."""
+        if self.settings.files:
+            return list(self.settings.files)
+        compose_file = self._get_variable("COMPOSE_FILE")
+        if not compose_file:
+            return []
+        separator = self._get_variable("COMPOSE_PATH_SEPARATOR") or ":"
+        return compose_file.split(separator)
+
+    def _find_default_file(self) -> Path:
+        for name in DEFAULT_FILES:
+            path = self.settings.directory / name
+            if read_file(path) is not None:
+                return path
+        raise JobRejectedError(f"There is no Compose file in {self.settings.directory}.")
+
+    def read_config(self) -> ProjectConfig:
+        """Return the configuration that `docker compose up` would apply now."""
+        return self._read_config(self._build_compose_argv(self.settings.files), {})
+
+    def preview_config(self, override_text: str, variables: Mapping[str, str], *options: str) -> ProjectConfig:
+        """Return the configuration as if the override file held `override_text` and `variables` were set."""
+        files, override_file = self.list_files()
+        with self._create_temporary_file() as substitute:
+            substitute.write(override_text.encode(errors="surrogateescape"))
+            substitute.flush()
+            names = [str(path) for path in files if path != override_file]
+            if override_text:
+                names.append(substitute.name)
+            project_directory = files[0].parent  # Compose's default, which would change if that file is substituted
+            argv = [*self._build_compose_argv(names), "--project-directory", str(project_directory)]
+            return self._read_config(argv, variables, *options)
+
+    @suspend_file_access()
+    def _create_temporary_file(self) -> IO[bytes]:
+        return tempfile.NamedTemporaryFile(dir=self.context.state_directory, suffix=".yaml")
+
+    def select_services(self, config: ProjectConfig) -> list[str]:
+        """Return the application's services, which make up a release."""
+        return [name for name in sorted(config.services) if self.roles.get(name) is Role.APPLICATION]
+
+    def list_containers(self, config: ProjectConfig) -> dict[str, list[Container]]:
+        """Return the containers of each service, including stopped ones and those of services that are not in `config`.
+
+        A running container of `docker compose run` is listed under its own name, which starts with a slash.
+        """
+        project_filter = f"--filter=label={LABEL_PREFIX}project={config.name}"
+        compose_filter = f"--filter=label={LABEL_PREFIX}oneoff"  # the other labels can be inherited from an image
+        result = self.run_docker("ps", "--all", "--quiet", project_filter, compose_filter)
+        container_ids = self._get_stdout(result, "docker ps").split()
+        containers: dict[str, list[Container]] = {name: [] for name in config.services}
+        for details in self._inspect("container", container_ids):
+            labels = details["Config"]["Labels"]
+            container = _parse_container(details)
+            if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
+                containers.setdefault(labels[f"{LABEL_PREFIX}service"], []).append(container)
+            elif container.is_running:
+                containers[details["Name"]] = [container]
+        return containers
+
+    def list_local_images(self) -> dict[str, str]:
+        """Map every name of each local image (its ID, repository:tag and repository@digest) to the image's ID."""
+        template = "--format={{.ID}} {{.Repository}}:{{.Tag}} {{.Repository}}@{{.Digest}}"
+        # Without --all, Docker 29 hides an image that has only a digest.
+        result = self.run_docker("images", "--all", "--no-trunc", "--digests", template)
+        ids_by_name = {}
+        for line in self._get_stdout(result, "docker images").splitlines():
+            names = line.split()
+            for name in names:
+                if "<none>" not in name:  # Docker's placeholder for a missing repository, tag or digest
+                    image_id = names[0]
+                    ids_by_name[ImageName.parse(name).key] = image_id
+        return ids_by_name
+
+    def describe_images(self, names_by_id: Mapping[str, str]) -> dict[str, Image]:
+        """Return images by ID. An image that has been deleted has only its ID and name."""
+        details_by_id = {details["Id"]: details for details in self._inspect("image", list(names_by_id))}
+        return {
+            image_id: _parse_image(image_id, name, details_by_id.get(image_id, {}))
+            for image_id, name in names_by_id.items()
+        }
+
+    def read_image_settings(self, image_ids: Sequence[str]) -> dict[str, dict[str, str]]:
+        """Return the variables and the command that each image has by default. A deleted image is left out."""
+        return {image["Id"]: _parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
+
+    def _inspect(self, kind: str, object_ids: Sequence[str]) -> list[dict[str, Any]]:
+        if not object_ids:
+            return []
+        result = self.run_docker(kind, "inspect", *object_ids)
+        # Ignore the exit code: Docker exits with 1 if an object has been removed, but still prints the others.
+        if result.status is JobStatus.FINISHED and result.data["stdout"].startswith("["):
+            return list(json.loads(result.data["stdout"]))
+        raise JobRejectedError(describe_failure(f"docker {kind} inspect", result))
+
+    def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
+        profiles = ["--profile=*"] if self.selected_services else []
+        result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
+        try:
+            values = json.loads(self._get_stdout(redact_output(result), "docker compose config"))
+            services = values["services"]
+            if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
+                services = {name: service for name, service in services.items() if name in self.selected_services}
+            jobs = frozenset(name for name in services if self.roles.get(name) is Role.JOB)
+            return ProjectConfig(values["name"], services, jobs)
+        except (ValueError, KeyError):
+            raise JobRejectedError("“docker compose config” did not print a project with services.") from None
+
+    def _build_compose_argv(self, files: Sequence[str]) -> list[str]:
+        argv = list(self.settings.compose_command)
+        if self.settings.name:
+            argv.append(f"--project-name={self.settings.name}")
+        if self.settings.env_file:
+            argv += [f"--env-file={name}" for name in self.settings.env_file.split(",")]
+        return argv + [f"--file={name}" for name in files]
+
+    def _get_variable(self, name: str) -> str:
+        if name in self.settings.variables:
+            return self.settings.variables[name]
+        assignment = find_assignment(read_file(self.env_path) or "", name)
+        return assignment["value"].strip("'\"") if assignment else ""
+
+    def _run(self, argv: Sequence[str], variables: Mapping[str, str], capture: bool) -> JobResult:
+        environment = {**self.settings.variables, **variables, HOLD_WARNING_VARIABLE: ""}
+        if has_only_file_capabilities() and not environment.get("HOME"):
+            # Docker would otherwise run plugins from the user's home directory, which other jobs may be able to write.
+            environment.setdefault("DOCKER_CONFIG", DOCKER_CONFIG_DIRECTORY)
+        executable = shutil.which(argv[0], path=environment["PATH"])
+        if executable is None:
+            return JobResult(JobStatus.REJECTED, f"{argv[0]} is not installed, or not on the runner's PATH.")
+        return self.context.run([executable, *argv[1:]], str(self.settings.directory), environment, capture=capture)
+
+    def _get_stdout(self, result: JobResult, command: str) -> str:
+        if not has_succeeded(result):
+            raise JobRejectedError(describe_failure(command, result))
+        return str(result.data["stdout"])
+
+
+def has_succeeded(result: JobResult) -> bool:
+    """Return whether a process ran to its end with exit code 0."""
+    return result.status is JobStatus.FINISHED and result.exit_code == 0
+
+
+def describe_failure(command: str, result: JobResult) -> str:
+    """Return a sentence about a failed process, with its last line of output."""
+    if result.status is not JobStatus.FINISHED:
+        return f"“{command}” did not finish. {result.message}"
+    summary = f"“{command}” exited with code {result.exit_code}"
+    lines = result.output.strip().splitlines()
+    if not lines:
+        return f"{summary}."
+    return f"{summary}: {lines[-1].strip().rstrip('.')[:MAX_ERROR_LINE_LENGTH]}."
+
+
+def parse_process_settings(
+    environment: Mapping[str, object] | Sequence[str], command: object, entrypoint: object
+) -> dict[str, str]:
+    """Return the variables that have a value. The command and the entrypoint count as two more."""
+    if not isinstance(environment, Mapping):
+        environment = dict(assignment.split("=", 1) for assignment in environment if "=" in assignment)
+    settings = {name: str(value) for name, value in environment.items() if value is not None}
+    commands = {"(command)": command, "(entrypoint)": entrypoint}
+    return settings | {name: json.dumps(words) for name, words in commands.items() if words}
+
+
+def _parse_settings(config: Mapping[str, Any]) -> dict[str, str]:
+    return parse_process_settings(config.get("Env") or (), config.get("Cmd"), config.get("Entrypoint"))
+
+
+def _parse_container(details: Mapping[str, Any]) -> Container:
+    config = details["Config"]
+    state = details["State"]
+    config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
+    return Container(
+        number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
+        image_id=details["Image"],
+        image_name=config["Image"],
+        created_at=_parse_time(details["Created"]).isoformat(),
+        problem=_find_container_problem(details),
+        restarts=details["RestartCount"],
+        is_crashing=_is_crashing(details),
+        has_health_check=bool(state.get("Health")),
+        config_files=tuple(path for path in config_files_label.split(",") if path),
+        env_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.environment_file", "").split(","))),
+        settings=_parse_settings(config),
+        is_running=state["Status"] == "running",
+        has_completed=state["Status"] == "exited" and state["ExitCode"] == 0,
+        run_time=_measure_run_time(state),
+        ports=parse_exposed_ports(details),
+        declares_volume=bool(config.get("Volumes")),
+    )
+
+
+def parse_exposed_ports(details: Mapping[str, Any]) -> frozenset[int]:
+    """Return the ports that an inspected container exposes, from keys such as "5432/tcp"."""
+    numbers = [port.partition("/")[0] for port in details["Config"].get("ExposedPorts") or ()]
+    return frozenset(int(number) for number in numbers if number.isdecimal())
+
+
+def _measure_run_time(state: Mapping[str, Any]) -> timedelta:
+    if state["Status"] not in ("running", "exited") or not state.get("StartedAt"):
+        return timedelta()
+    end = datetime.now(UTC) if state["Status"] == "running" else _parse_time(state["FinishedAt"])
+    return end - _parse_time(state["StartedAt"])
+
+
+def _is_crashing(details: Mapping[str, Any]) -> bool:
+    """Return whether an inspected container is waiting to restart, or has failed rather than been stopped."""
+    state = details["State"]
+    if state["Status"] not in ("exited", "created"):
+        return bool(state["Status"] == "restarting")
+    has_failed_to_start = bool(state.get("Error"))
+    if has_failed_to_start:
+        return True
+    # Docker would have restarted it after a crash, so someone stopped it.
+    if details["HostConfig"]["RestartPolicy"]["Name"] in ALWAYS_RESTART_POLICIES:
+        return False
+    return bool(state.get("OOMKilled")) or state["ExitCode"] not in STOP_EXIT_CODES
+
+
+def _find_container_problem(details: Mapping[str, Any]) -> str:
+    """Return what is wrong with an inspected container, as a phrase to follow its name, or "" if it is healthy."""
+    state = details["State"]
+    if state["Status"] == "exited":
+        return f"has exited with code {state['ExitCode']}"
+    if state["Status"] == "created":
+        return "has not started"
+    if state["Status"] != "running":
+        return f"is {state['Status']}"
+
+    health = state.get("Health") or {}
+    health_status = health.get("Status")
+    if health_status == "healthy":
+        return ""
+    if health_status == "starting":
+        return "has not passed its health check yet"
+    if health_status:
+        return "is unhealthy"
+
+    # Without a health check, a recent restart is the sign of a crash loop.
+    if details["RestartCount"]:
+        uptime = datetime.now(UTC) - _parse_time(state["StartedAt"])
+        if uptime < CRASH_LOOP_WINDOW:
+            return "is restarting"
+    return ""
+
+
+def _list_repository_names(deployed_name: ImageName, details: Mapping[str, Any]) -> list[ImageName]:
+    """Return the deployed name, followed by the inspected image's tags and digests in the same repository."""
+    tags = details.get("RepoTags") or []
+    digests = details.get("RepoDigests") or []
+    names = [deployed_name]
+    for text in [*tags, *digests]:
+        name = ImageName.parse(text)
+        if name.repository == deployed_name.repository:
+            names.append(name)
+    return names
+
+
+def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
+    """Build an image from the output of `docker image inspect`, which is empty for a deleted image."""
+    deployed_name = ImageName.parse(name)
+    config = details.get("Config") or {}
+    labels = config.get("Labels") or {}
+    names = _list_repository_names(deployed_name, details)
+    version_tags = [candidate.tag for candidate in names if candidate.has_version_tag]
+    pullable_digests = [candidate.key for candidate in names if candidate.repository and candidate.digest]
+
+    # Prefer a tag to the label, because an image inherits the labels of its base image.
+    version_label = labels.get("org.opencontainers.image.version", "")
+    if version_tags and not is_series_of(version_tags[0], version_label):
+        version = version_tags[0]
+    elif version_label:
+        version = version_label
+    else:
+        prefix = deployed_name.tag or "image"
+        short_id = shorten_id(image_id)[:7]
+        version = f"{prefix}-{short_id}"
+
+    content = json.dumps([details.get(key) for key in ("RootFS", "Config", "Architecture", "Created")], sort_keys=True)
+    return Image(
+        id=image_id,
+        name=name,
+        digest=pullable_digests[0] if pullable_digests else "",
+        version=version[:MAX_VERSION_LENGTH],
+        commit=labels.get("org.opencontainers.image.revision", "")[:MAX_COMMIT_LENGTH],
+        created_at=_parse_time(details["Created"]).isoformat() if details.get("Created") else "",
+        content_hash=hashlib.sha256(content.encode()).hexdigest() if details.get("RootFS") else "",
+    )
+
+
+def _parse_time(text: str) -> datetime:
+    return datetime.fromisoformat(text).astimezone(UTC)

@@ -1,0 +1,398 @@
+"""Docker Compose hosting: reports a project's releases, and switches its services between their images."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from rollback_portal.runner.compose import access
+from rollback_portal.runner.compose.configuration import join_names
+from rollback_portal.runner.compose.edits import Hold
+from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
+from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
+from rollback_portal.runner.compose.restore import ConfigurationRestore
+from rollback_portal.runner.compose.rollback import Rollback
+from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
+from rollback_portal.runner.protocol import ComposeDeployMode, ComposeFeature, Job, JobResult, JobStatus
+from rollback_portal.runner.system.locks import hold_lock, is_locked
+from rollback_portal.runner.targets.access import AccessProblem
+from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
+
+KEYS = (
+    *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
+    *("keep_releases", "health_timeout_seconds", "timeout_seconds"),
+)
+DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
+DEFAULT_KEEP_RELEASES = 5
+HISTORY_LOCK, SWITCH_LOCK = "history.lock", "switch.lock"  # files, because a local rollback is another process
+
+
+@dataclass(frozen=True)
+class ComposeTarget:
+    """A `[compose.NAME]` table."""
+
+    title: str
+    url: str
+    settings: ProjectSettings
+    keep_releases: int
+    health_timeout_seconds: float
+    timeout_seconds: float
+    secrets: tuple[str, ...]
+
+    def describe(self) -> dict[str, object]:
+        """Return the title, the public URL, the directory, the time limit of a rollback and the features."""
+        return {
+            "title": self.title,
+            "url": self.url,
+            "timeout_seconds": self.timeout_seconds,
+            "directory": str(self.settings.directory),
+            "features": [feature.value for feature in ComposeFeature],
+        }
+
+    def prepare(self, job: Job) -> PreparedJob:
+        """Accept `status` without arguments, and `preflight` and `rollback` with a release.
+
+        A rollback changes the configuration only as far as `configuration_changes`, from its preflight, covers.
+        """
+        if job.operation == "status" and not job.arguments:
+            return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
+        arguments = dict(job.arguments)
+        reference = arguments.pop("release", None)
+        restores = arguments.pop("restore_configuration", False) is True
+        approved_changes = arguments.pop("configuration_changes", [])
+        is_release_job = job.operation in ("preflight", "rollback") and not arguments
+        if not is_release_job or not isinstance(reference, str) or not isinstance(approved_changes, list):
+            raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
+        if job.operation == "preflight":
+            return PreparedJob(
+                partial(self._run_preflight, reference, restores), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
+            )
+        roll_back = partial(self._roll_back, reference, restores, approved_changes)
+        return PreparedJob(roll_back, read_only=False, timeout_seconds=self.timeout_seconds)
+
+    def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
+        """Test Docker, the project's configuration and the files that a rollback would edit."""
+        return access.list_problems(Project(self.settings, context))
+
+    def propose_roles(self, context: JobContext) -> dict[str, object]:
+        """Return the classification of each service whose role is unconfirmed. Raises JobRejectedError."""
+        state = ProjectState.read(Project(self.settings, context))
+        if not any(state.all_containers.values()):  # the images' ports and volumes are unknown
+            return {}
+        return {service: asdict(entry) for service, entry in state.classifications.items() if not entry.is_confirmed}
+
+    def _report_status(self, context: JobContext) -> JobResult:
+        """Update the history, and report the running release, the known releases and any hold.
+
+        A hold is the block that a rollback writes to the Compose override file to pin images.
+        """
+        project = Project(self.settings, context)
+        # SWITCH_LOCK is locked during a rollback. Check it before and after the reads, in case one overlaps them.
+        was_rolling_back = is_locked(context.state_directory / SWITCH_LOCK)
+        state = ProjectState.read(project)
+        hold = Hold.read(project)
+        local_images = project.list_local_images()
+        is_rolling_back = was_rolling_back or is_locked(context.state_directory / SWITCH_LOCK)
+
+        with hold_lock(context.state_directory / HISTORY_LOCK):
+            history = History(project)
+            state = _detect_partial_deployment(history, state, hold)
+            if is_rolling_back:  # do not record the intermediate state of a rollback
+                current = history.find(state.image_ids)
+            else:
+                current = self._record(history, state, local_images)
+            current_reference = current.reference if current else ""
+            pending = None  # a release that is configured but not running
+            if not is_rolling_back and (current or not state.image_ids):
+                pending = _find_pending_release(history, state, current_reference, local_images)
+            hold_report = None
+            warnings = history.configurations.list_access_warnings()
+            if current and pending and _has_bypassed_hold(history, current, pending, hold):
+                warnings.append(
+                    f"{current.version} was deployed without {hold.path}, whose hold still pins {pending.version}. "
+                    f"To remove the hold, run “{hold.lift_command}” on the server."
+                )
+            elif hold.services:  # some services are pinned
+                hold_report = _report_hold(project, state, hold, history, local_images)
+                if current and not is_rolling_back:
+                    hold_report["pending_release"] = pending.reference if pending else ""
+            history.save(current_reference)
+
+        labels = {image_id: image.label for image_id, image in history.get_images_by_id().items()}
+        detail = state.describe(labels)
+        if pending:
+            detail += f" The project already names {pending.version}, so “docker compose up” would start it."
+        if state.image_ids and not current and not is_rolling_back:
+            detail += " A change of configuration has reached only some of the containers."
+        data = {
+            "current": current_reference,
+            "detail": context.mask(detail),
+            "problem": "A rollback is in progress." if is_rolling_back else state.problem,
+            "releases": [_serialise_release(release, history, local_images) for release in history.list_releases()],
+            "configurations": history.configurations.serialise_variables(),
+            "warnings": warnings,
+            "hold": hold_report,
+            "processes": state.serialise_processes() if current else None,
+            "dependencies": state.serialise_dependencies(),
+            "role_notes": state.list_role_notes(with_application=True),
+        }
+        return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
+
+    def _record(self, history: History, state: ProjectState, local_images: Mapping[str, str]) -> Release | None:
+        """Add the running release to the history, update its health, and return it.
+
+        While the containers are in an intermediate state, only look the release up, which may return None.
+        """
+        has_missing_or_mixed_images = not state.image_ids
+        rollback_lock = history.project.context.state_directory / SWITCH_LOCK
+        if has_missing_or_mixed_images or is_locked(rollback_lock):
+            return history.find(state.image_ids)
+        was_history_empty = not history.releases
+        release = history.record(state)
+        if release is None:
+            return None
+        if state.problem:
+            history.mark_unhealthy(release)
+        else:
+            history.mark_served(release)
+        if was_history_empty:  # on first use, offer the older images on this host as rollback targets
+            history.add_older_local_images(release, local_images)
+        history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
+        return release
+
+    def _run_preflight(self, reference: str, restores: bool, context: JobContext) -> JobResult:
+        """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
+        notes = []
+        refusals = []
+        deploy_mode: ComposeDeployMode | None = None
+        restore = None
+        try:
+            rollback = self._plan(reference, restores, context)
+            restore = rollback.restore
+            notes = rollback.list_notes()
+            deploy_mode = rollback.deploy_mode
+        except JobRejectedError as error:
+            refusals.append(context.mask(str(error)))
+        masked_notes = [[level, context.mask(text)] for level, text in notes]
+        data = {
+            "notes": masked_notes,
+            "refusals": refusals,
+            "deploy_mode": deploy_mode,
+            "risks": [context.mask(risk) for risk in restore.list_risks()] if restore else [],
+            "configuration_changes": sorted(restore.tokens) if restore else [],
+        }
+        return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
+
+    def _roll_back(self, reference: str, restores: bool, approved_changes: list[str], context: JobContext) -> JobResult:
+        rollback = self._plan(reference, restores, context)
+        if rollback.restore and any(token not in approved_changes for token in rollback.restore.tokens):
+            raise JobRejectedError(
+                "The configuration is not the one that was reviewed, so it is not restored. Plan the rollback again."
+            )
+        with hold_lock(context.state_directory / SWITCH_LOCK):
+            with hold_lock(context.state_directory / HISTORY_LOCK):
+                history = History(rollback.project)
+                # If services were added or removed since the target release, the resulting set of images differs from
+                # its original one. Record that set as an alias, so that it is still recognised as the target.
+                history.add_alias(rollback.expected_image_ids, rollback.release.reference)
+                history.switch = Switch(rollback.release.reference, restores_configuration=bool(rollback.restore))
+                history.save()
+            wait_seconds = max(1, round(self.health_timeout_seconds))
+            result = rollback.execute(wait_seconds)
+        # Record the result before the team can change it. If that fails, the next status job does it.
+        with suppress(JobRejectedError):
+            _state, _history, current_reference = self._refresh_history(rollback.project)
+            if rollback.restore and result.exit_code == 0 and current_reference != rollback.release.reference:
+                message = "The containers were replaced, but their configuration still differs from the target's."
+                return JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
+        return result
+
+    def _refresh_history(self, project: Project) -> tuple[ProjectState, History, str]:
+        """Record the running release. Return the state, the history and that release's reference, if it has one."""
+        state = ProjectState.read(project)
+        with hold_lock(project.context.state_directory / HISTORY_LOCK):
+            history = History(project)
+            state = _detect_partial_deployment(history, state, Hold.read(project))
+            current = self._record(history, state, project.list_local_images())
+            current_reference = current.reference if current else ""
+            history.save(current_reference)
+        return state, history, current_reference
+
+    def _plan(self, reference: str, restores: bool, context: JobContext) -> Rollback:
+        """Record the running release, then return a checked rollback to `reference`. Raises JobRejectedError.
+
+        The configuration is restored if `restores` asks for it, or if nothing else differs.
+        """
+        project = Project(self.settings, context)
+        state, history, current_reference = self._refresh_history(project)
+        release = history.get(reference)
+        if release is None:
+            raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
+        is_other_release = current_reference != release.reference
+        restore = None
+        if restores or (is_other_release and _differs_only_in_configuration(history, state, release)):
+            restore = ConfigurationRestore(project, state, history.configurations, release)
+        rollback = Rollback(project, state, history, release, restore=restore)
+        has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
+        if is_other_release and has_same_images and not restore:
+            raise JobRejectedError(
+                f"{release.version} differs from the current release only in which services exist, and a rollback "
+                "does not change the Compose file."
+            )
+        return rollback
+
+
+def _differs_only_in_configuration(history: History, state: ProjectState, release: Release) -> bool:
+    """Return whether a release that is not running has the running images.
+
+    If containers are missing, as after `docker compose down`, the release that ran last stands for them.
+    """
+    if state.image_ids:
+        return release in history.list_matches(state.image_ids)
+    last = history.list_by_last_run()[0]
+    has_other_images = any(state.get_image_ids(name) - {last.image_ids.get(name)} for name in state.containers)
+    return not has_other_images and release != last and release in history.list_matches(last.image_ids)
+
+
+def _detect_partial_deployment(history: History, state: ProjectState, hold: Hold) -> ProjectState:
+    """Return the state, with the configuration that would apply if no images were pinned (`hold`).
+
+    Pins can hide that services normally share an image. With that configuration, the state can report a deployment
+    that updated only some of them. It is not needed if nothing is pinned or a known release is running.
+    """
+    if not hold.services or history.find(state.image_ids):
+        return state
+    override_without_hold = hold.team_text
+    config_without_hold = history.project.preview_config(override_without_hold, variables={})
+    services_defined_only_by_hold = state.containers.keys() - config_without_hold.services.keys()
+    if services_defined_only_by_hold:
+        return state
+    return replace(state, config_without_hold=config_without_hold)
+
+
+def _find_pending_release(
+    history: History, state: ProjectState, current_reference: str, local_images: Mapping[str, str]
+) -> Release | None:
+    """Return the release that `docker compose up` would start instead of the current one, if it is in the history."""
+    configured_image_ids = _resolve_image_ids(history.project, state.config, local_images)
+    configured_release = history.find(configured_image_ids)
+    if configured_release and configured_release.reference != current_reference:
+        return configured_release
+    return None
+
+
+def _has_bypassed_hold(history: History, current: Release, held: Release, hold: Hold) -> bool:
+    """Return whether images from after the hold replaced every held image, as when `-f` omits the hold's file."""
+    has_held_image = any(current.image_ids.get(service) == held.image_ids.get(service) for service in hold.services)
+    # Omitting the file can also change variables, which makes a new release of the images that were rolled back.
+    first_seen_at = min(release.created_at for release in (current, *history.list_matches(current.image_ids)))
+    return bool(hold.services) and not has_held_image and first_seen_at > hold.written_at
+
+
+def _report_hold(
+    project: Project, state: ProjectState, hold: Hold, history: History, local_images: Mapping[str, str]
+) -> dict[str, str]:
+    """Describe a hold: the block in the Compose override file that pins images after a rollback.
+
+    The blocked release is the one that would run without it. It is added to the history for a later roll-forward.
+    """
+    override_without_hold = hold.team_text
+    unpinned_config = project.preview_config(override_without_hold, variables={})
+    image_ids = _resolve_image_ids(project, unpinned_config, local_images)
+    blocked_release = history.find(image_ids)
+    are_all_images_local = all(image_ids.values())
+    if blocked_release is None and are_all_images_local:
+        names_by_id = {image_id: unpinned_config.get_image(service) for service, image_id in image_ids.items()}
+        images_by_id = history.describe_images(names_by_id)
+        images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
+        created_at = datetime.now(UTC).isoformat()
+        history.recognise_rebuild(images)
+        blocked_release = history.find(image_ids) or history.add(images, created_at, has_served=False)
+    running_ids = {container.image_id for containers in state.containers.values() for container in containers}
+    past_releases = [release for release in history.list_releases() if release.has_served is not False]
+    past_images = [image for release in past_releases for image in release.images.values()]
+    blocked_images = ", ".join(hold.list_blocked_images(unpinned_config, local_images, running_ids, past_images))
+    reason = f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}."
+    if blocked_images:
+        reason += f" The project now names {blocked_images}, which is not running."
+    return {
+        "since": hold.written_at,
+        "reason": project.context.mask(f"{reason} {hold.describe_lifting()}"),
+        "blocked_images": project.context.mask(blocked_images),
+        "blocked_release": blocked_release.reference if blocked_release else "",
+    }
+
+
+def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Mapping[str, str]) -> dict[str, str]:
+    """Return the ID of the image that each service would start with, or "" if it is not on the server."""
+    names = {service: ImageName.parse(config.get_image(service)) for service in project.select_services(config)}
+    return {service: local_images.get(name.key, "") for service, name in names.items()}
+
+
+def _serialise_release(release: Release, history: History, local_images: Mapping[str, str]) -> dict[str, object]:
+    """Describe a release for the portal. An image that is not on this host can be pulled only if it has a digest."""
+    main_image = release.main_image
+    _repository, _, main_digest = main_image.digest.partition("@")
+    images = [main_image, *release.images.values()]  # repeats the main image, to put it first in `images_to_pull`
+    absent_images = [image for image in images if image.id not in local_images]
+    pullable_digests = [image.digest for image in absent_images if image.digest]
+    configurations = history.configurations
+    return {
+        "reference": release.reference,
+        "version": release.version,
+        # CI never sees our reference, so the version names the release that ran last with it.
+        "aliases": [release.version] if history.get(release.version) == release else [],
+        "configuration": release.configuration if release.configuration in configurations.snapshots else "",
+        "differing_variables": join_names(configurations.compare(configurations.running_id, release.configuration)),
+        "created_at": release.created_at,
+        "commit": main_image.commit,
+        "image_digest": main_digest or main_image.id,
+        "available": all(image.digest for image in absent_images),  # every absent image can be pulled
+        "needs_download": bool(absent_images),
+        "images_to_pull": list(dict.fromkeys(pullable_digests)),  # without duplicates
+        "served": release.has_served,
+        "never_healthy": release.never_healthy,
+    }
+
+
+def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
+    """Build the target from its table. Raises ConfigurationError."""
+    values = Table(f"compose.{name}", table, (*KEYS, *ENVIRONMENT_KEYS))
+    keep_releases = table.get("keep_releases", DEFAULT_KEEP_RELEASES)
+    if type(keep_releases) is not int or not 0 <= keep_releases <= MAX_RELEASES:
+        raise values.build_error("keep_releases", f"a whole number from 0 to {MAX_RELEASES}")
+    timeout_seconds = values.get_seconds("timeout_seconds", DEFAULT_TIMEOUT_SECONDS)
+    default_health_seconds = min(DEFAULT_HEALTH_TIMEOUT_SECONDS, timeout_seconds / 2)
+    health_seconds = values.get_seconds("health_timeout_seconds", default_health_seconds)
+    if health_seconds >= timeout_seconds:
+        raise values.build_error("health_timeout_seconds", "less than “timeout_seconds”")
+    try:
+        roles = {service: Role(role) for service, role in values.get_mapping("roles").items()}
+    except ValueError:
+        raise values.build_error("roles", f"a table whose values are one of: {', '.join(Role)}") from None
+    environment = values.get_environment()
+    settings = ProjectSettings(
+        directory=Path(values.get_path("directory")),
+        name=values.get_text("project", ""),
+        files=values.get_list("files"),
+        env_file=values.get_text("env_file", ""),
+        services=values.get_list("services"),
+        compose_command=values.get_argv("compose_command") if "compose_command" in table else ("docker", "compose"),
+        variables=environment.variables,
+        roles=roles,
+    )
+    return ComposeTarget(
+        title=values.get_text("title", name),
+        url=values.get_text("url", ""),
+        settings=settings,
+        keep_releases=keep_releases,
+        health_timeout_seconds=health_seconds,
+        timeout_seconds=timeout_seconds,
+        secrets=environment.secrets,
+    )

@@ -1,0 +1,1 @@
+"""Reads runner.toml."""

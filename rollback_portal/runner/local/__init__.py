@@ -1,0 +1,1 @@
+"""Rollbacks by the administrator of a server, without the portal."""

@@ -1,0 +1,194 @@
+"""The `releases` and `rollback` subcommands, which work without the portal."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+
+from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
+from rollback_portal.runner.agent.service import ExitCode
+from rollback_portal.runner.compose.images import shorten_id
+from rollback_portal.runner.config.loading import load_configuration
+from rollback_portal.runner.local.journal import LocalJournal
+from rollback_portal.runner.local.rollback import perform_rollback
+from rollback_portal.runner.local.session import become_service_user
+from rollback_portal.runner.local.target import ListedRelease, LocalPlan, LocalStatus, LocalTarget, list_local_targets
+from rollback_portal.runner.protocol import STANDARD_INSTALLATION, LocalOutcome
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.system.state import StateError, load_identity
+from rollback_portal.runner.targets.access import get_user_name
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
+
+HEADINGS = ("RELEASE", "DATE", "COMMIT", "IMAGE", "REFERENCE", "STATUS", "VARIABLES THAT DIFFER")
+SHORT_COMMIT_LENGTH = 12
+
+
+def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser]) -> None:
+    """Add both subcommands."""
+    releases = _add_parser(subparsers, "releases", "List this server's releases, without the portal.")
+    releases.set_defaults(handler=_list_releases)
+    rollback = _add_parser(subparsers, "rollback", "Roll back without the portal, and report it to the audit log.")
+    rollback.set_defaults(handler=_roll_back)
+    rollback.add_argument("release", metavar="RELEASE", help="a version, commit, image or reference from “releases”")
+    rollback.add_argument(
+        "--restore-configuration", action="store_true", help="also restore the variables that the release ran with"
+    )
+    rollback.add_argument("--reason", default="", metavar="TEXT", help="recorded in the audit log")
+    rollback.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
+
+
+def _add_parser(
+    subparsers: argparse._SubParsersAction[argparse.ArgumentParser], name: str, description: str
+) -> argparse.ArgumentParser:
+    parser = subparsers.add_parser(name, help=description, description=description)
+    parser.set_defaults(verbose=False)
+    add = parser.add_argument
+    add("--target", metavar="NAME", help="such as shop or compose.shop, if the runner has several")
+    add("--config", type=Path, default=STANDARD_INSTALLATION.config, metavar="FILE", help="default: %(default)s")
+    add("--state-dir", type=Path, default=STANDARD_INSTALLATION.state_dir, metavar="DIR", help="default: %(default)s")
+    return parser
+
+
+def _load_targets(options: argparse.Namespace) -> list[LocalTarget]:
+    """Become the runner's user, and return the selected targets. Raises ConfigurationError if there is none."""
+    become_service_user(options.state_dir, options.config)
+    targets = list_local_targets(load_configuration(options.config), options.state_dir)
+    if not targets:
+        raise ConfigurationError(f"{options.config} has no [compose.NAME] or [script.NAME] table.")
+    matches = [target for target in targets if options.target in (None, target.name, str(target))]
+    if not matches:
+        raise ConfigurationError(f"Unknown target “{options.target}”. Use one of: {', '.join(map(str, targets))}.")
+    return matches
+
+
+def _list_releases(options: argparse.Namespace) -> ExitCode:
+    exit_code = ExitCode.OK
+    for target in _load_targets(options):
+        try:
+            print(_format_status(target, target.fetch_status()))
+        except JobRejectedError as error:
+            print(f"Error: [{target}] {error}", file=sys.stderr)
+            exit_code = ExitCode.FAILED
+    return exit_code
+
+
+def _roll_back(options: argparse.Namespace) -> ExitCode:
+    user = os.environ.get("SUDO_USER") or get_user_name()
+    targets = _load_targets(options)
+    if len(targets) > 1:
+        raise ConfigurationError(f"Select a target with --target: {', '.join(map(str, targets))}.")
+    target = targets[0]
+    try:
+        status = target.fetch_status()
+        print(_format_status(target, status), flush=True)
+        release = status.resolve(options.release)
+        if release == status.current and not status.problem:
+            print(f"{release.name} is already running. Nothing was changed.")
+            return ExitCode.OK
+        current_name = status.current.name if status.current else "an unknown release"
+        print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
+        plan = target.plan_switch(release, restore_configuration=options.restore_configuration)
+        _print_plan(plan, user)
+        if not options.yes:
+            _require_confirmation(release)
+        entry = perform_rollback(target, status, plan, _TerminalOutput(), user=user, reason=options.reason)
+    except JobRejectedError as error:
+        print(f"Error: {error} Nothing was changed.", file=sys.stderr)
+        return ExitCode.FAILED
+    print(f"The switch to {release.name} {entry.outcome.description}. {entry.message}".strip())
+    if entry.outcome in (LocalOutcome.FAILED, LocalOutcome.INTERRUPTED):
+        print("Run “releases” to see what is running. Then retry, or select another release.")
+    _report_to_portal(options.state_dir)
+    return ExitCode.OK if entry.outcome is LocalOutcome.SUCCEEDED else ExitCode.FAILED
+
+
+def _print_plan(plan: LocalPlan, user: str) -> None:
+    for change in plan.changes:
+        print(f"  - {change}")
+    print("Approvals, freezes, known bad releases and database migrations are not checked.")
+    print(f"The portal's audit log will record this change as made by {user}.", flush=True)
+
+
+def _require_confirmation(release: ListedRelease) -> None:
+    if not sys.stdin.isatty():
+        raise ConfigurationError("Without a terminal, confirm with --yes. Nothing was changed.")
+    print(f"Switch to {release.name}? [y/N] ", end="", flush=True)
+    answer = sys.stdin.readline().strip().lower()
+    if answer not in ("y", "yes"):
+        raise JobRejectedError("The rollback was not confirmed.")
+
+
+def _report_to_portal(state_directory: Path) -> None:
+    """Try once, because the service may be stopped while the portal is up."""
+    try:
+        identity = load_identity(state_directory)
+        if identity is None:
+            raise StateError("This runner is not enrolled.")
+        client = PortalClient(identity.url, identity.ca_file, identity.token)
+        LocalJournal(state_directory).report_pending(client)
+    except (PortalError, StateError, ConfigurationError, OSError) as error:
+        print(f"Not in the audit log yet. {error} The runner's service reports it once it reaches the portal.")
+    else:
+        print("Recorded in the portal's audit log.")
+
+
+class _TerminalOutput(JobOutput):
+    """Prints a job's output as it arrives."""
+
+    def append(self, text: str) -> None:
+        with suppress(OSError):  # a closed terminal must not stop a rollback halfway
+            print(text, end="", flush=True)
+
+
+def _format_status(target: LocalTarget, status: LocalStatus) -> str:
+    lines = [f"[{target}] {status.detail}"]
+    lines += [f"Warning: {warning}" for warning in (status.problem, *status.warnings) if warning]
+    rows = [_list_cells(release, status) for release in status.releases]
+    lines += _format_table(rows) if rows else ["No releases are known."]
+    return "\n".join(lines) + "\n"
+
+
+def _list_cells(release: ListedRelease, status: LocalStatus) -> list[str]:
+    date = ""
+    if release.created_at:
+        date = f"{datetime.fromisoformat(release.created_at).astimezone():%Y-%m-%d %H:%M:%S %Z}"
+    commit = release.commit[:SHORT_COMMIT_LENGTH]
+    is_name_unique = sum(other.name == release.name for other in status.releases) == 1
+    reference = "" if is_name_unique and release.name in (release.reference, *release.aliases) else release.reference
+    image = shorten_id(release.image_digest)
+    return [
+        release.name,
+        date,
+        commit,
+        image,
+        reference,
+        _describe_release(release, status),
+        release.differing_variables,
+    ]
+
+
+def _describe_release(release: ListedRelease, status: LocalStatus) -> str:
+    if release == status.current:
+        return "current, with a problem" if status.problem else "current"
+    if not release.available:
+        return "image deleted"
+    if release.never_healthy:
+        return "never healthy"
+    if release.served is False:
+        return "never ran"
+    return "ran before" if release.served else ""
+
+
+def _format_table(rows: list[list[str]]) -> list[str]:
+    """Align the rows under their headings, without the empty columns."""
+    columns = []
+    for heading, *cells in zip(HEADINGS, *rows, strict=True):
+        if any(cells):
+            column = [heading, *cells]
+            width = max(map(len, column))
+            columns.append([cell.ljust(width) for cell in column])
+    return ["  ".join(line).rstrip() for line in zip(*columns, strict=True)]

@@ -1,0 +1,1 @@
+"""HTTP and TLS for the requests that the portal routes through a runner."""

@@ -1,0 +1,1 @@
+"""The server's processes, their output, privileges, locks and the state directory."""

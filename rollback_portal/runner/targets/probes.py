@@ -1,0 +1,157 @@
+"""Requests the `url` of a Compose or script target on behalf of the portal's checks.
+
+A probe is an `http` job whose target is a table's label, such as `compose.shop`. The portal chooses only the paths and
+GET or HEAD. It cannot send headers or a body, and redirects are returned instead of followed.
+"""
+
+from __future__ import annotations
+
+import errno
+import http.client
+import socket
+import ssl
+import threading
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from urllib.parse import unquote
+
+from rollback_portal.runner.network import tls
+from rollback_portal.runner.network.http_connection import AddressDeniedError, Connection
+from rollback_portal.runner.network.http_messages import (
+    InvalidMessageError,
+    RoutedRequest,
+    RoutedResponse,
+    Url,
+    parse_url,
+)
+from rollback_portal.runner.protocol import Job, JobResult, JobStatus
+from rollback_portal.runner.targets.base import JobRejectedError
+
+OPERATION = "probe"
+INVENTORY_FLAG = "probes_url"  # earlier versions lack it, and reject the operation
+METHODS = ("GET", "HEAD")
+HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "identity", "Cache-Control": "no-cache"}
+TIMEOUT_SECONDS = 5.0
+MAX_RESPONSE_BYTES = 64 * 1024
+MAX_URLS_PER_JOB = 32
+MAX_URL_LENGTH = 4096
+MAX_JOBS_PER_TARGET = 6
+RESOURCE_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
+
+
+@dataclass(frozen=True)
+class ProbeOutcome:
+    """A response or an error. With `is_unknown`, the error says nothing about the service."""
+
+    response: RoutedResponse | None = None
+    error: str = ""
+    is_unknown: bool = False
+
+    def as_json(self) -> dict[str, object]:
+        """Return the entry for a job's result."""
+        response = self.response.as_json() if self.response else None
+        return {"response": response, "error": self.error, "is_unknown": self.is_unknown}
+
+    @classmethod
+    def from_json(cls, values: object) -> ProbeOutcome:
+        """Return the validated entry of a job's result. Raises InvalidMessageError."""
+        match values:
+            case {"response": dict(response)}:
+                return cls(RoutedResponse.from_json(response))
+            case {"error": str(error), "is_unknown": bool(is_unknown)}:
+                return cls(error=error, is_unknown=is_unknown)
+        raise InvalidMessageError("The runner returned a malformed response.")
+
+
+def parse_url_or_none(text: str) -> Url | None:
+    """Parse a URL, ignoring surrounding spaces and its fragment. Return None if it is invalid."""
+    without_fragment, _, _ = text.strip().partition("#")
+    try:
+        return parse_url(without_fragment)
+    except InvalidMessageError:
+        return None
+
+
+def is_within(url: Url, base: Url) -> bool:
+    """Return whether the URL has the scheme, host and port of `base`, and a path at or below its path."""
+    if url.scheme != base.scheme or url.endpoint != base.endpoint:
+        return False
+    base_path, _, _ = base.path.partition("?")
+    prefix = base_path.rstrip("/") + "/"
+    if prefix == "/":
+        return True
+    path, _, _ = url.path.partition("?")
+    # Servers differ in how they normalise paths, so refuse parent segments and double encoding in any spelling.
+    decoded_path = unquote(path)
+    may_leave_prefix = ".." in decoded_path or "%" in decoded_path
+    return f"{path}/".startswith(prefix) and not may_leave_prefix
+
+
+class Prober:
+    """Runs probe jobs. Each target has its own concurrency limit, so other jobs and slow services cannot delay it."""
+
+    def __init__(self, urls_by_label: Mapping[str, str]) -> None:
+        self._urls_by_label = urls_by_label
+        self._semaphores = {label: threading.BoundedSemaphore(MAX_JOBS_PER_TARGET) for label in urls_by_label}
+
+    def run(self, job: Job) -> JobResult:
+        """Request the job's URLs concurrently, if they are under the target's `url`. Raises JobRejectedError."""
+        base = parse_url_or_none(self._urls_by_label.get(job.target, ""))
+        if base is None:
+            raise JobRejectedError(f"The runner's configuration has no valid “url” in [{job.target}].")
+        method = str(job.arguments.get("method"))
+        if method not in METHODS:
+            raise JobRejectedError("A runner checks its “url” only with GET or HEAD.")
+        urls = job.arguments.get("urls")
+        if not isinstance(urls, list) or not 0 < len(urls) <= MAX_URLS_PER_JOB:
+            raise JobRejectedError(f"A probe must have between 1 and {MAX_URLS_PER_JOB} URLs.")
+
+        tls_context = tls.create_context("") if base.scheme == "https" else None
+        semaphore = self._semaphores[job.target]  # limits the concurrent jobs for this target
+        is_acquired = semaphore.acquire(blocking=False)
+        if not is_acquired:
+            return JobResult(JobStatus.NOT_STARTED, f"The runner is busy with other probes of [{job.target}].")
+        try:
+            with ThreadPoolExecutor(len(urls), thread_name_prefix="probe") as executor:
+                outcomes = list(executor.map(partial(_probe, base, tls_context, method), map(str, urls)))
+        finally:
+            semaphore.release()
+        data = {"outcomes": [outcome.as_json() for outcome in outcomes]}
+        return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
+
+
+def _probe(base: Url, tls_context: ssl.SSLContext | None, method: str, url_text: str) -> ProbeOutcome:
+    url = parse_url_or_none(url_text)
+    if url is None or len(url_text) > MAX_URL_LENGTH:
+        return ProbeOutcome(error="The URL is too long or is not percent-encoded.", is_unknown=True)
+    if not is_within(url, base):
+        return ProbeOutcome(error="The URL is outside the “url” in the runner's configuration.", is_unknown=True)
+
+    try:
+        connection = Connection(url, tls_context)
+    except AddressDeniedError:
+        message = f"A runner never connects to {url.endpoint.host}. Change “url” in its configuration."
+        return ProbeOutcome(error=message, is_unknown=True)
+    except ssl.SSLCertVerificationError as error:
+        # A failure, as in the portal's own probes, because visitors cannot use a site with a bad certificate either.
+        message = (
+            f"The runner rejected the certificate of {url.endpoint} ({error.verify_message}). "
+            "For a private CA, set SSL_CERT_FILE on the runner."
+        )
+        return ProbeOutcome(error=message)
+    except OSError as error:
+        is_runner_fault = isinstance(error, socket.gaierror) or error.errno in RESOURCE_ERRNOS
+        message = f"The runner could not connect to {url.endpoint} ({error.strerror or error})."
+        return ProbeOutcome(error=message, is_unknown=is_runner_fault)
+
+    request = RoutedRequest(method, url_text, HEADERS, max_response_bytes=MAX_RESPONSE_BYTES)
+    try:
+        return ProbeOutcome(connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds))
+    except TimeoutError:
+        return ProbeOutcome(error=f"{url.endpoint} did not respond within {TIMEOUT_SECONDS:g}s.")
+    except (OSError, ValueError, http.client.HTTPException):
+        return ProbeOutcome(error=f"{url.endpoint} closed the connection before the response was complete.")
+    finally:
+        connection.close()
