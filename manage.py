@@ -13,7 +13,7 @@ def main() -> None:
         print(f"Rollback Portal {VERSION}")
         return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
-    from rollback_portal.management.utility import PortalUtility
+    from apps.portal.management.utility import PortalUtility
 
     program_name = format_command("portal") if "PORTAL_CALLED_FROM" in os.environ else sys.argv[0]
     PortalUtility([program_name, *sys.argv[1:]]).execute()

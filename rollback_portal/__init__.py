@@ -1,1 +1,1 @@
-"""Project wiring only: settings, URLs, the API root, the ASGI application, Celery and the launcher."""
+"""Settings, entry points, and the packages that need no Django project: the SDK, adapters, runner, CLI and launcher."""

@@ -6,8 +6,8 @@ import os
 import django
 from django.conf import settings
 
-from rollback_portal import start_gate, thread_watchdog
 from rollback_portal.environment import require_strong_secret_key
+from rollback_portal.instance import start_gate, thread_watchdog
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 require_strong_secret_key(settings.SECRET_KEY, allow_weak=settings.DEBUG or settings.MODE == "demo")
@@ -20,8 +20,8 @@ if isinstance(pool_options, dict):  # DATABASE_URL may have replaced the options
 django.setup(set_prefix=False)
 
 # These import models, so they need django.setup().
-from rollback_portal.request_handling import ThreadPoolHandler  # noqa: E402
-from rollback_portal.warm_up import warm_up  # noqa: E402
+from apps.portal.http.request_handling import ThreadPoolHandler  # noqa: E402
+from apps.portal.warm_up import warm_up  # noqa: E402
 
 warm_up("pages")
 gc.freeze()  # exclude what the warm-up loaded from garbage collection

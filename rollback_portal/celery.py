@@ -10,7 +10,7 @@ from celery import signals
 from django.conf import settings
 
 from apps.core.celery import app
-from rollback_portal import start_gate, thread_watchdog
+from rollback_portal.instance import start_gate, thread_watchdog
 
 if TYPE_CHECKING:
     from celery.apps.worker import Worker
@@ -48,10 +48,10 @@ def start_polling(**_: object) -> None:
     thread_watchdog.install()
     django.setup()
     # These modules can only be imported once Django is set up.
+    from apps.portal.monitoring import worker_watchdog
+    from apps.portal.warm_up import warm_up
     from apps.providers.connections.listeners import run_listeners
     from apps.rollbacks.engine.worker import Poller
-    from rollback_portal import worker_watchdog
-    from rollback_portal.warm_up import warm_up
 
     settings.SERVES_API = False
     warm_up("tasks")

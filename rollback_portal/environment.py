@@ -160,7 +160,7 @@ def parse_email_url(url: str) -> EmailConfig:
     options = {name: values[0] for name, values in parse_qs(parts.query).items()}
     starttls = not tls and options.get("starttls") != "no"
     return EmailConfig(
-        backend="rollback_portal.smtp.EmailBackend",
+        backend="apps.portal.smtp.EmailBackend",
         host=parts.hostname,
         port=port or default_port,
         user=unquote(parts.username or ""),

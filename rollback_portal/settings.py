@@ -87,15 +87,15 @@ INSTALLED_APPS = [
     "apps.dashboard",
     "apps.assistants",
     "apps.demo",
-    "rollback_portal",
+    "apps.portal",
 ]
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.gzip.GZipMiddleware",  # skips streams, which set Content-Encoding: identity
-    "rollback_portal.static_files.StaticFilesMiddleware",
-    "rollback_portal.deprecated_urls.DeprecatedUrlMiddleware",
+    "apps.portal.assets.static_files.StaticFilesMiddleware",
+    "apps.portal.http.deprecated_urls.DeprecatedUrlMiddleware",
     "csp.middleware.CSPMiddleware",
-    "rollback_portal.errors.RestoreInProgressMiddleware",  # before any middleware that queries the database
+    "apps.portal.http.errors.RestoreInProgressMiddleware",  # before any middleware that queries the database
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
@@ -109,7 +109,7 @@ MIDDLEWARE = [
     "allauth.account.middleware.AccountMiddleware",
     "apps.accounts.middleware.ApplicationErrorMiddleware",
 ]
-ROOT_URLCONF = "rollback_portal.urls"
+ROOT_URLCONF = "apps.portal.urls"
 # Workers and management commands turn this off. They only link to pages, and the REST and MCP APIs are slow to import.
 SERVES_API = True
 ASGI_APPLICATION = "rollback_portal.asgi.application"
@@ -121,15 +121,15 @@ TEMPLATES = [
             "loaders": [
                 (
                     "django.template.loaders.cached.Loader",
-                    ["rollback_portal.template_whitespace.Loader", "django.template.loaders.app_directories.Loader"],
+                    ["apps.portal.assets.template_whitespace.Loader", "django.template.loaders.app_directories.Loader"],
                 )
             ],
-            "builtins": ["rollback_portal.templatetags.builtins"],
+            "builtins": ["apps.portal.templatetags.builtins"],
             "context_processors": [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
-                "rollback_portal.context_processors.page_shell",
+                "apps.portal.navigation.context_processors.page_shell",
             ],
         },
     }
@@ -234,7 +234,7 @@ SESSION_COOKIE_SAMESITE = "Lax"
 SESSION_COOKIE_AGE = 60 * int(env.get_str("SESSION_MINUTES", "20160"))  # absolute, from sign-in: 14 days
 SESSION_IDLE_SECONDS = 60 * int(env.get_str("SESSION_IDLE_MINUTES", "20160"))  # since the last page view
 CSRF_COOKIE_HTTPONLY = True
-CSRF_FAILURE_VIEW = "rollback_portal.errors.csrf_failure"
+CSRF_FAILURE_VIEW = "apps.portal.http.errors.csrf_failure"
 SECURE = BASE_URL.startswith("https://")
 COOKIE_PREFIX = "__Host-" if SECURE else ""  # binds cookies to this host, this path and https
 SESSION_COOKIE_NAME = f"{COOKIE_PREFIX}session_{INSTANCE}"
@@ -280,7 +280,7 @@ STATIC_ROOT = BASE_DIR / "staticfiles"
 STATICFILES_DIRS = [BASE_DIR / "static"]
 STORAGES = {
     "default": {"BACKEND": "django.core.files.storage.FileSystemStorage"},
-    "staticfiles": {"BACKEND": "rollback_portal.static_files.VersionedStorage"},
+    "staticfiles": {"BACKEND": "apps.portal.assets.static_files.VersionedStorage"},
 }
 WHITENOISE_ROOT = BASE_DIR / "static" / "root"  # a service worker's scope is limited to its own path
 WHITENOISE_MIMETYPES = {".webmanifest": "application/manifest+json"}
@@ -306,10 +306,10 @@ LOGGING = {
     "disable_existing_loggers": False,
     "formatters": {
         "line": {"format": "%(asctime)s %(levelname)s %(name)s %(message)s"},
-        "json": {"()": "rollback_portal.json_logging.JsonFormatter"},
+        "json": {"()": "apps.portal.monitoring.json_logging.JsonFormatter"},
     },
     "filters": {
-        "links": {"()": "rollback_portal.log_masking.UrlSecretFilter"},
+        "links": {"()": "apps.portal.monitoring.log_masking.UrlSecretFilter"},
         # A 503 from /readyz during startup or shutdown is a normal response, not an error.
         "readiness": {
             "()": "django.utils.log.CallbackFilter",

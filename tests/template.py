@@ -14,7 +14,7 @@ import django
 from django.conf import settings
 from django.db import connections
 
-from rollback_portal.database_functions import create_functions, list_missing_functions
+from apps.portal.database.functions import create_functions, list_missing_functions
 from tests.database_cleanup import drop_database
 
 TEMPLATE_DATABASE, STAGING_DATABASE = "test_portal_template", "test_portal_draft"

@@ -97,6 +97,6 @@ def database_function(
     """Make a builder of an expression on `model` return a call of the equivalent database function.
 
     The builder must return the same SQL in every process, whatever the time, the settings or the data. List its module
-    in `rollback_portal/database_functions.py`.
+    in `apps/portal/database/functions.py`.
     """
     return lambda build: DatabaseFunction(model, output_field, build)

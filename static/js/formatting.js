@@ -1,4 +1,4 @@
-// Date and duration formatting. Mirrors the server-side filters in rollback_portal/templatetags/.
+// Date and duration formatting. Mirrors the server-side filters in apps/portal/templatetags/.
 window.portal = (() => {
   const pageData = document.documentElement.dataset;
   const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");

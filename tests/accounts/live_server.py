@@ -12,8 +12,8 @@ from http.client import HTTPConnection, HTTPException
 
 import uvicorn
 
+from apps.portal.http.request_handling import ThreadPoolHandler
 from apps.timeline.live import hub
-from rollback_portal.request_handling import ThreadPoolHandler
 
 
 class StreamListener:

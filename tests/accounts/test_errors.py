@@ -16,7 +16,8 @@ from psycopg.errors import LockNotAvailable, UniqueViolation
 
 from apps.accounts import middleware
 from apps.accounts.models import Person
-from rollback_portal import errors, urls
+from apps.portal import urls
+from apps.portal.http import errors
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 

@@ -15,9 +15,9 @@ from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.roles.changes import create_role
+from apps.portal.navigation.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
 from tests.accounts.support.scoped_permissions import grant

@@ -11,7 +11,7 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import SEE
 from apps.deployments import search as release_search
 from apps.deployments.models import Environment
-from rollback_portal.page_search import ACTIONS
+from apps.portal.navigation.page_search import ACTIONS
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop

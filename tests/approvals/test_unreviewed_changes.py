@@ -19,10 +19,10 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ForbiddenError
 from apps.deployments import lifecycle as services
+from apps.portal.monitoring import doctor
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal import doctor
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration

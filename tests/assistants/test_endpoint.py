@@ -19,10 +19,11 @@ from apps.assistants.tools import TOOLS
 from apps.detection.detections import record_detection
 from apps.incidents import lifecycle, merging, notes
 from apps.incidents.models import Incident, Note
+from apps.portal import urls
+from apps.portal.http import errors
 from apps.rollbacks.declaration import select_incident
 from apps.status_pages.status_page import public_page, stakeholder_home, uptime
 from apps.timeline.models import Event
-from rollback_portal import errors, urls
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person

@@ -16,7 +16,7 @@ from django.urls import resolve, reverse
 from apps.accounts.access.tokens import create_token, revoke_token
 from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.openapi import omit_deprecated
 from tests.security.actors import capture_queries
 

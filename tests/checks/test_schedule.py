@@ -11,8 +11,8 @@ from apps.deployments.models import Environment
 from apps.deployments.monitoring import MonitoringChange
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.status import get_health
+from apps.portal.monitoring import metrics
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal import metrics
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_live_deployment

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from rollback_portal.client import resources
 from rollback_portal.client.rollbacks import RecoveryOption
 

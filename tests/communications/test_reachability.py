@@ -38,7 +38,7 @@ def chatless_incident(environment: Any) -> Any:
 
 @pytest.fixture
 def smtp_server(settings: Any) -> Any:
-    settings.EMAIL_BACKEND = "rollback_portal.smtp.EmailBackend"
+    settings.EMAIL_BACKEND = "apps.portal.smtp.EmailBackend"
     settings.EMAIL_HOST, settings.EMAIL_USE_TLS = "127.0.0.1", False
     with mail_server() as server:
         settings.EMAIL_PORT = server.server_address[1]
@@ -120,7 +120,7 @@ def test_email_is_retried_after_a_sending_limit(
 def test_smtp_outage_costs_one_attempt_per_batch(
     chatless_incident: Any, ian: Any, mia: Any, settings: Any, unreachable_url: str
 ) -> None:
-    settings.EMAIL_BACKEND = "rollback_portal.smtp.EmailBackend"
+    settings.EMAIL_BACKEND = "apps.portal.smtp.EmailBackend"
     settings.EMAIL_HOST, settings.EMAIL_PORT, settings.EMAIL_USE_TLS = (
         "127.0.0.1",
         urlsplit(unreachable_url).port,

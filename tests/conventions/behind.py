@@ -26,7 +26,7 @@ def main() -> None:
     """Query the advisory source, the package index and conda-forge."""
     os.environ.update(DUMMY_ENV)
     django.setup()
-    from rollback_portal import dependency_audit
+    from apps.portal.monitoring import dependency_audit
 
     for finding in dependency_audit.audit_packages().findings:
         print(f"{finding.level}: {finding.text.partition(' Skipped packages:')[0]}")

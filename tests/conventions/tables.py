@@ -31,7 +31,7 @@ def build_events_table() -> str:
 
 def build_operations_table() -> str:
     """Return the table of every operation of the API."""
-    from rollback_portal.api import api
+    from apps.portal.api.root import api
     from tests.openapi import omit_deprecated
 
     document: dict[str, Any] = omit_deprecated(api.get_openapi_schema())
@@ -45,7 +45,7 @@ def build_operations_table() -> str:
 
 def build_deprecated_api_paths_table() -> str:
     """Return the table of deprecated API paths and their operation IDs."""
-    from rollback_portal.deprecated_urls import API_PATHS
+    from apps.portal.http.deprecated_urls import API_PATHS
 
     rows = [
         (f"`{path.old}`", f"`{path.new}`", ", ".join(f"`{old}` → `{new}`" for new, old in path.operation_ids.items()))
@@ -56,8 +56,8 @@ def build_deprecated_api_paths_table() -> str:
 
 def build_deprecated_api_fields_table() -> str:
     """Return the table of deprecated API fields, with the schemas that have them."""
+    from apps.portal.api.root import api
     from apps.status_pages.status_page.banner import Banner
-    from rollback_portal.api import api
     from tests.openapi import list_renamed_fields
 
     schemas = api.get_openapi_schema()["components"]["schemas"] | Banner.model_json_schema()["$defs"]
@@ -70,14 +70,14 @@ def build_deprecated_api_fields_table() -> str:
 
 def build_deprecated_page_urls_table() -> str:
     """Return the table of deprecated page URLs."""
-    from rollback_portal.deprecated_urls import PAGE_PATHS
+    from apps.portal.http.deprecated_urls import PAGE_PATHS
 
     return _format_table(("Deprecated", "Replacement"), [(f"`{path.old}`", f"`{path.new}`") for path in PAGE_PATHS])
 
 
 def build_deprecated_commands_table() -> str:
     """Return the table of the commands, subcommands and options whose help text marks them as deprecated."""
-    paths = [*ROOT.glob("apps/*/management/commands/*.py"), *ROOT.glob("rollback_portal/management/commands/*.py")]
+    paths = [*ROOT.glob("apps/*/management/commands/*.py"), *ROOT.glob("apps/portal/management/commands/*.py")]
     sources = {path.stem: path.read_text() for path in paths}
     sources["faults"] = (ROOT / "tests/faults/command.py").read_text()
     rows = []
@@ -89,8 +89,8 @@ def build_deprecated_commands_table() -> str:
 
 def build_deprecated_settings_table() -> str:
     """Return the table of deprecated environment variables and retention rule names."""
+    from apps.portal.database.retention import DEPRECATED_RULE_NAMES
     from rollback_portal.environment import DEPRECATED_NAMES
-    from rollback_portal.retention import DEPRECATED_RULE_NAMES
 
     rows = [(f"`{old}`", f"`{new}`", "Environment variable") for new, old in DEPRECATED_NAMES.items()]
     rows += [(f"`{old}`", f"`{new}`", "Name in `RETENTION_DAYS`") for old, new in DEPRECATED_RULE_NAMES.items()]

@@ -12,7 +12,7 @@ import jsonschema
 import pytest
 from django.test import Client
 
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.conventions.sources import read_document
 from tests.openapi import omit_deprecated

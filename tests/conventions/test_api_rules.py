@@ -16,8 +16,8 @@ from django.test import Client
 from ninja.openapi.schema import OpenAPISchema
 
 from apps.accounts.models import Person
+from apps.portal.api.root import api
 from apps.webhooks.payloads import TYPES_BY_KIND
-from rollback_portal.api import api
 from tests.accounts.conftest import make_api_client
 from tests.openapi import omit_deprecated
 

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 
 from apps.accounts import rest_api
 from apps.demo.views import FaultForm
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.openapi import omit_deprecated
 
 # Form field → API operation ID and field name.

@@ -86,7 +86,7 @@ def test_terms_are_found_in_prose_only(text: str, terms: list[str]) -> None:
 
 def test_templates_code_and_playbooks_are_scanned() -> None:
     locations = [location for location, _ in iter_user_facing_text()]
-    for prefix in ("templates/", "apps/", "rollback_portal/sdk/", "rollback_portal/backup.py", "playbooks/"):
+    for prefix in ("templates/", "apps/", "rollback_portal/sdk/", "apps/portal/backup/archive.py", "playbooks/"):
         assert any(location.startswith(prefix) for location in locations), prefix
 
 

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from rollback_portal.menu import MENU_PAGES, find_section
+from apps.portal.navigation.menu import MENU_PAGES, find_section
 from tests.security.actors import Actor
 from tests.security.path_parameters import build_path
 from tests.security.routes import PAGES

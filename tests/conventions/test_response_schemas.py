@@ -1,6 +1,6 @@
 """The OpenAPI document describes the fields of every JSON response."""
 
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.openapi import omit_deprecated
 
 

@@ -37,12 +37,12 @@ LOCAL_IMPORT_MODULES = {
     "rollback_portal/sdk/shared/aws.py": "botocore is loaded only for organisations that use AWS",
     "rollback_portal/sdk/shared/google_cloud.py": "google-auth is loaded only for connections to Google Cloud",
     "apps/databases/models.py": "every process loads the models, but few need the SDK",
-    "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
+    "apps/portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after django.setup()",
     "rollback_portal/command.py": "lazy imports keep command start-up fast",
     "rollback_portal/instance/commands/portal.py": "a management command needs neither the client nor the runner",
-    "rollback_portal/request_handling.py": "models can be imported only after django.setup()",
-    "rollback_portal/management/commands/prepare.py": "the demo is loaded only on request",
+    "apps/portal/http/request_handling.py": "models can be imported only after django.setup()",
+    "apps/portal/management/commands/prepare.py": "the demo is loaded only on request",
 }
 
 

@@ -38,7 +38,7 @@ def test_every_styled_class_is_used():
     patterns = (
         "templates/**/*.html",
         "static/js/*.js",
-        "rollback_portal/templatetags/*.py",
+        "apps/portal/templatetags/*.py",
         "apps/*/templatetags/*.py",
         "apps/*/views/*.py",
     )

@@ -25,9 +25,7 @@ def test_token_command_imports_only_what_it_uses():
     own_modules = [name for name in modules if name.startswith("apps.")]
     assert "apps.accounts.access.tokens" in own_modules
     assert [name for name in own_modules if name.endswith(DISCOVERED_SUFFIXES)] == []
-    assert {"celery", "httpx", "ninja", "pydantic", "rollback_portal.sdk", "rollback_portal.urls"} & set(
-        modules
-    ) == set()
+    assert {"celery", "httpx", "ninja", "pydantic", "rollback_portal.sdk", "apps.portal.urls"} & set(modules) == set()
 
 
 def test_first_use_of_a_guard_loads_every_app_but_no_task_or_page():

@@ -98,7 +98,7 @@ def test_real_account_is_neither_origin_nor_target(
     assert client.post(SWITCH, {"account": "stakeholder"}).status_code == 302
 
 
-@pytest.mark.parametrize("urlconf", ["rollback_portal.urls", "tests.demo.urls"])
+@pytest.mark.parametrize("urlconf", ["apps.portal.urls", "tests.demo.urls"])
 def test_no_bar_in_an_installation(demo_people: dict[str, Person], settings: Any, urlconf: str) -> None:
     settings.MODE, settings.ROOT_URLCONF = "up", urlconf
     assert_no_bar(sign_in(demo_people["founder"]))

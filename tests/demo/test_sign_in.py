@@ -54,7 +54,7 @@ def test_sign_in_requires_post_with_csrf_token() -> None:
     assert_refused(make_client(enforce_csrf_checks=True), status=403)
 
 
-@pytest.mark.parametrize("urlconf", ["rollback_portal.urls", "tests.demo.urls"])
+@pytest.mark.parametrize("urlconf", ["apps.portal.urls", "tests.demo.urls"])
 def test_unavailable_in_an_installation(settings: Any, demo_password: str, urlconf: str) -> None:
     settings.MODE, settings.ROOT_URLCONF = "up", urlconf
     assert_unavailable(make_client(), demo_password)

@@ -2,7 +2,7 @@
 
 from django.urls import include, path
 
-from rollback_portal import urls
+from apps.portal import urls
 
 handler403, handler404 = urls.handler403, urls.handler404
 urlpatterns = [path("demo/", include("apps.demo.urls")), *urls.urlpatterns]

@@ -20,11 +20,11 @@ from apps.incidents import lifecycle, merging, scope, scope_changes
 from apps.incidents.environment_status import describe_firing_alerts
 from apps.incidents.event_visibility import filter_events
 from apps.incidents.models import Incident
+from apps.portal.database import retention
 from apps.providers.models import Connection
 from apps.status_pages.models import Component, Maintenance
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from rollback_portal import retention
 from rollback_portal.sdk.alerts import build_alert
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory

@@ -21,7 +21,7 @@ PRELOADED_MODULES = (
     *("celery.apps.worker", "celery.bin.celery", "celery.concurrency.thread"),
     *("kombu.transport.redis", "psycopg_pool", "uvicorn.lifespan.off", "uvicorn.loops.uvloop"),
     *("uvicorn.protocols.http.httptools_impl", "rollback_portal.asgi", "rollback_portal.celery"),
-    *("rollback_portal.urls", "tests.faults.stage", "django.template.defaulttags"),
+    *("apps.portal.urls", "tests.faults.stage", "django.template.defaulttags"),
 )
 
 

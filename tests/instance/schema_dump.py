@@ -13,8 +13,8 @@ import psycopg
 from cryptography.fernet import Fernet
 
 from apps.core.database_functions import NAME_PREFIX
+from apps.portal.database.schema_baseline import BASELINE_FILE
 from rollback_portal.instance.databases.postgres import DATABASE, OWNER_ROLE
-from rollback_portal.schema_baseline import BASELINE_FILE
 from tests.database_cleanup import drop_database
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from django.core.management import CommandError, call_command
 
-from rollback_portal.backup import _open_archive
+from apps.portal.backup.archive import _open_archive
 from rollback_portal.instance import restore
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.terminal import LauncherError

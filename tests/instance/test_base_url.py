@@ -13,10 +13,10 @@ from asgiref.testing import ApplicationCommunicator
 from django.core.exceptions import ImproperlyConfigured
 from django.urls import clear_url_caches
 
-from rollback_portal import urls
-from rollback_portal.api import api
+from apps.portal import urls
+from apps.portal.api.root import api
+from apps.portal.http.request_handling import ThreadPoolHandler
 from rollback_portal.environment import split_base_url
-from rollback_portal.request_handling import ThreadPoolHandler
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import scenario

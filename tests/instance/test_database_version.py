@@ -9,20 +9,21 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.test import Client
 
-from rollback_portal import database_version, doctor
+from apps.portal.database import version
+from apps.portal.monitoring import doctor
 
 
 @pytest.fixture(autouse=True)
 def unsupported_server(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the minimum supported Postgres version above that of the test server."""
-    monkeypatch.setattr(database_version, "MIN_POSTGRES_VERSION", database_version.major_version() + 1)
+    monkeypatch.setattr(version, "MIN_POSTGRES_VERSION", version.major_version() + 1)
 
 
 @pytest.mark.parametrize("command", [["prepare"], ["migrate", "--skip-checks"], ["restore", "--yes", "backup.tar"]])
 def test_commands_fail_before_their_first_query(command: list[str], django_assert_num_queries: Any) -> None:
     with django_assert_num_queries(0), pytest.raises(CommandError) as exc_info:
         call_command(*command)
-    assert str(exc_info.value) == database_version.version_error(database_version.major_version())
+    assert str(exc_info.value) == version.version_error(version.major_version())
 
 
 def test_readyz_is_503(client: Client) -> None:
@@ -31,7 +32,7 @@ def test_readyz_is_503(client: Client) -> None:
 
 
 def test_doctor_reports_an_error() -> None:
-    message = database_version.version_error(database_version.major_version())
+    message = version.version_error(version.major_version())
     assert doctor.Finding(doctor.ERROR, message) in list(doctor.run_checks())
     with pytest.raises((CommandError, SystemExit)):
         call_command("doctor", stdout=StringIO())

@@ -14,13 +14,13 @@ from apps.accounts import lifecycle
 from apps.accounts.access.tokens import create_token
 from apps.accounts.models import Organisation, Person
 from apps.demo.teams import TEAMS
+from apps.portal.management.commands.prepare import require_matching_mode
+from apps.portal.monitoring import doctor
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal import doctor
 from rollback_portal.instance import environment, run_mode
 from rollback_portal.instance.commands import options
 from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.environment import ListenAddress
-from rollback_portal.management.commands.prepare import require_matching_mode
 from tests.accounts.factories import PASSWORD, OrganisationFactory
 
 

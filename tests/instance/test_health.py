@@ -10,7 +10,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 from django.test import Client
 
-from rollback_portal import health
+from apps.portal.monitoring import health
 
 HEALTH_CHECK_SECONDS = 4  # the timeout in docker-compose.yml
 

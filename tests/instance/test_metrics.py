@@ -15,10 +15,10 @@ from django.utils import timezone
 from prometheus_client.parser import text_string_to_metric_families
 
 from apps.checks.models import Probe
+from apps.portal.http import request_handling
+from apps.portal.http.server_errors import SERVER_ERRORS
+from apps.portal.monitoring.json_logging import JsonFormatter
 from apps.rollbacks.models import Rollback
-from rollback_portal import request_handling
-from rollback_portal.json_logging import JsonFormatter
-from rollback_portal.server_errors import SERVER_ERRORS
 from tests.deployments.factories import EnvironmentFactory
 from tests.instance.support.metrics import TOKEN, get_metrics
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario

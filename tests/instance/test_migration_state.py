@@ -4,7 +4,7 @@ import pytest
 from django.db import connection, migrations, models
 from django.db.migrations.state import ProjectState
 
-from rollback_portal.migration_state import LazyProjectState
+from apps.portal.database.migration_state import LazyProjectState
 
 CREATE_MODELS = [
     migrations.CreateModel("Author", [("id", models.AutoField(primary_key=True))]),

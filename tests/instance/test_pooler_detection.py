@@ -12,7 +12,7 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 from django.db import connections
 
-from rollback_portal.pooler_check import SessionInfo, detect_pooler, diagnose_sessions
+from apps.portal.database.pooler_check import SessionInfo, detect_pooler, diagnose_sessions
 
 TIMEOUTS = ("10s", "3s")
 SSL_REQUEST = struct.pack("!I", 80877103)

@@ -10,9 +10,9 @@ import pytest
 from django.core.management import CommandError
 from django.db.migrations.recorder import MigrationRecorder
 
+from apps.portal.database.pooler_check import open_raw_connection
+from apps.portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
 from rollback_portal.instance import preparation
-from rollback_portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
-from rollback_portal.pooler_check import open_raw_connection
 from tests.instance.watching import eventually
 from tests.simulators import send_request
 from tests.stories.demo import Instance, running_instance

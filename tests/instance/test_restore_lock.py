@@ -11,8 +11,9 @@ from django.http import HttpRequest, HttpResponse
 from django.test import Client
 from django.urls import path
 
-from rollback_portal import restore_lock, urls
-from rollback_portal.pooler_check import open_raw_connection
+from apps.portal import urls
+from apps.portal.backup import restore_lock
+from apps.portal.database.pooler_check import open_raw_connection
 from tests.instance.watching import eventually
 
 # What a request gets outside a restore: undefined_table, insufficient_privilege, lock_not_available, deadlock_detected.

@@ -16,8 +16,8 @@ from django.core.management import call_command
 from django.db import DataError, connection, connections
 
 from apps.core.database_functions import NAME_PREFIX
-from rollback_portal import schema_baseline
-from rollback_portal.schema_baseline import BASELINE_FILE, load_baseline
+from apps.portal.database import schema_baseline
+from apps.portal.database.schema_baseline import BASELINE_FILE, load_baseline
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 from tests.instance.schema_dump import connect, dump_database, recreate_database
 
@@ -115,7 +115,7 @@ def test_baseline_is_only_loaded_into_an_empty_public_schema(statement: str) -> 
 @pytest.mark.parametrize("argument", ["accounts", "--plan", "--check", "--fake", "--prune", "--skip-baseline"])
 def test_partial_and_dry_runs_skip_the_baseline(argument: str) -> None:
     with (
-        patch("rollback_portal.management.commands.migrate.load_baseline") as load,
+        patch("apps.portal.management.commands.migrate.load_baseline") as load,
         patch("django.core.management.commands.migrate.Command.handle") as handle,
     ):
         call_command("migrate", argument)

@@ -11,8 +11,8 @@ import pytest
 from django.templatetags.static import static
 from django.test import Client
 
-from rollback_portal import static_files
-from rollback_portal.bundles import BUNDLES, Bundle
+from apps.portal.assets import static_files
+from apps.portal.assets.bundles import BUNDLES, Bundle
 from rollback_portal.instance.data_dir import ROOT
 
 IMMUTABLE_CACHE_CONTROL = "max-age=315360000, public, immutable"

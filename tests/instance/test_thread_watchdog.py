@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.thread_watchdog import EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_MESSAGE
+from rollback_portal.instance.thread_watchdog import EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_MESSAGE
 
 SCRIPT_PRELUDE = """
 import os, sys, threading

@@ -79,7 +79,7 @@ def test_commands_import_nothing_inside_a_transaction(
 )
 def test_servers_load_lazy_modules_before_they_take_work(start: str, needed: str, unneeded: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
-    lazy_modules = {"rollback_portal.urls", "rollback_portal.adapters.twilio.provider"}
+    lazy_modules = {"apps.portal.urls", "rollback_portal.adapters.twilio.provider"}
     assert {*lazy_modules, "apps.rollbacks.registrations", f"apps.rollbacks.{needed}"} - set(modules) == set()
     assert f"apps.rollbacks.{unneeded}" not in modules
-    assert ("rollback_portal.api" in modules) is (start == START_WEB)
+    assert ("apps.portal.api.root" in modules) is (start == START_WEB)

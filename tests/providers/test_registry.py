@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from apps.portal.monitoring import doctor
 from apps.providers import registry
-from rollback_portal import adapters, doctor
+from rollback_portal import adapters
 from rollback_portal.adapters.slack.provider import Slack
 from rollback_portal.sdk.capabilities.hosting import SupportsHosting
 from rollback_portal.sdk.contract import Provider

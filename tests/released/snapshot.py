@@ -23,7 +23,7 @@ from django.apps import apps
 from django.core.management import get_commands, load_command_class
 from django.urls import get_resolver
 
-from rollback_portal.deprecated_urls import API_PATHS, API_ROOT, PAGE_PATHS
+from apps.portal.http.deprecated_urls import API_PATHS, API_ROOT, PAGE_PATHS
 from tests.released.python_api import describe_python_api
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -14,7 +14,7 @@ from django.utils import timezone
 from apps.accounts.models import AccessReview, Person
 from apps.core.api.deprecated_names import OPENAPI_KEYWORD
 from apps.core.api.responses import ResponseSchema
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.accounts.conftest import ada, make_api_client, team
 from tests.openapi import list_renamed_fields, omit_deprecated
 

@@ -14,9 +14,10 @@ from django.urls import resolve
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from rollback_portal import environment, retention
-from rollback_portal.api import api
-from rollback_portal.deprecated_urls import API_PATHS, API_ROOT, DEPRECATED_SINCE, PAGE_PATHS, TO_STANDARD
+from apps.portal.api.root import api
+from apps.portal.database import retention
+from apps.portal.http.deprecated_urls import API_PATHS, API_ROOT, DEPRECATED_SINCE, PAGE_PATHS, TO_STANDARD
+from rollback_portal import environment
 from tests.accounts.conftest import ada, make_api_client, team
 
 __all__ = ["ada", "team"]

@@ -11,7 +11,7 @@ import pytest
 
 from apps.playbooks.file_format import parser
 from apps.playbooks.file_format.schema import json_schema
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from rollback_portal.environment import DEPRECATED_NAMES
 from tests.released import snapshot
 from tests.released.accepted_changes import list_unaccepted

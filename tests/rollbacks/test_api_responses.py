@@ -8,8 +8,8 @@ import jsonschema
 import pytest
 
 from apps.accounts.models import Person
+from apps.portal.api.root import api
 from apps.rollbacks.models import Rollback
-from rollback_portal.api import api
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Scenario

@@ -17,12 +17,12 @@ from django.utils import timezone
 from apps.accounts.models import IdempotentResponse
 from apps.core.clock import frozen_at
 from apps.health.models import ProbeRound
+from apps.portal.database.retention import delete_expired, get_retention_days
 from apps.providers.connections.webhooks import receive_from_socket
 from apps.providers.models import Delivery, Receipt
 from apps.rollbacks import lifecycle
 from apps.rollbacks.lease.call_log import LogLine
 from apps.rollbacks.models import RowCount
-from rollback_portal.retention import delete_expired, get_retention_days
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

@@ -9,7 +9,7 @@ import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from rollback_portal.client_zipapp import build_archive
+from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner.protocol import Job, JobEnvelope, JobKind, sign
 
 KEY, RUNNER_ID, SECRET = b"k" * 32, "runner-1", "s3cret-value"

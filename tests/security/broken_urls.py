@@ -6,8 +6,8 @@ from django.contrib.auth.decorators import login_not_required
 from django.http import HttpRequest, HttpResponse
 from django.urls import path
 
-from rollback_portal.urls import handler500
-from rollback_portal.urls import urlpatterns as project_urlpatterns
+from apps.portal.urls import handler500
+from apps.portal.urls import urlpatterns as project_urlpatterns
 
 SECRET = "postgresql://portal:hunter2@db/portal"
 

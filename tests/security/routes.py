@@ -9,7 +9,7 @@ from typing import Any
 
 from django.urls import URLPattern, URLResolver, get_resolver
 
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.openapi import omit_deprecated
 
 API_PREFIX = "api:"

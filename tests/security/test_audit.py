@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from django.core.management import call_command
 
-from rollback_portal import dependency_audit
-from rollback_portal.dependency_audit import EXIT_CLEAN, EXIT_INCOMPLETE, EXIT_VULNERABLE, NOT_AUDITED, Package
-from rollback_portal.doctor import ERROR, OK
+from apps.portal.monitoring import dependency_audit
+from apps.portal.monitoring.dependency_audit import EXIT_CLEAN, EXIT_INCOMPLETE, EXIT_VULNERABLE, NOT_AUDITED, Package
+from apps.portal.monitoring.doctor import ERROR, OK
 
 SAFE_PACKAGE, VULNERABLE_PACKAGE, LOCAL_PACKAGE = (
     Package("sound", "1.0"),

@@ -11,7 +11,7 @@ from django.test import Client, RequestFactory
 from django.urls import reverse
 
 from apps.accounts.sign_in import first_administrator
-from rollback_portal import errors
+from apps.portal.http import errors
 
 SECRET = "never-shown" * 4
 SECRET_URL_ARGS = {

@@ -12,7 +12,7 @@ from django.core.exceptions import RequestDataTooBig
 from django.http import HttpRequest
 
 from apps.accounts.upload_auth import is_authenticated
-from rollback_portal.request_body import LimitedReceiver, SizeLimitedRequest
+from apps.portal.http.request_body import LimitedReceiver, SizeLimitedRequest
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 

@@ -16,9 +16,9 @@ from kombu.exceptions import ContentDisallowed
 
 from apps.accounts.models import Person
 from apps.incidents.models import Incident
+from apps.portal.api.root import api
 from apps.providers.connections import webhooks
 from apps.providers.models import Receipt
-from rollback_portal.api import api
 from rollback_portal.celery import app
 from tests.accounts.conftest import ada, make_api_client, mallory, sign_in, team
 from tests.conventions.sources import ROOT, format_locations, get_callee, list_nodes, parse_modules, read_document

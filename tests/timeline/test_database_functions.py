@@ -16,14 +16,14 @@ from django.db.models import BooleanField, CharField, Exists, IntegerField, Oute
 from apps.accounts.models import Organisation
 from apps.core.database_functions import DatabaseFunction, database_function
 from apps.incidents.models import Incident
-from apps.timeline.isolation import row_security
-from rollback_portal import doctor, health
-from rollback_portal.database_functions import (
+from apps.portal.database.functions import (
     DECLARING_MODULES,
     create_functions,
     list_declared_functions,
     list_missing_functions,
 )
+from apps.portal.monitoring import doctor, health
+from apps.timeline.isolation import row_security
 from tests.accounts.factories import OrganisationFactory
 from tests.conventions.sources import ROOT
 from tests.incidents.factories import IncidentFactory
@@ -33,7 +33,7 @@ import django
 from django.db import connection
 django.setup()
 connection.settings_dict["NAME"] = {database!r}
-from rollback_portal.database_functions import list_declared_functions
+from apps.portal.database.functions import list_declared_functions
 print(*(function.name for function in list_declared_functions()))
 connection.close_pool()
 """

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Organisation
+from apps.portal.monitoring import disk, doctor
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
-from rollback_portal import disk, doctor
 from tests.timeline import forging
 
 

@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Token
-from rollback_portal.request_handling import MAX_CONCURRENT_REQUESTS
+from apps.portal.http.request_handling import MAX_CONCURRENT_REQUESTS
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.live_server import run_server

@@ -24,8 +24,8 @@ from django.template import engines  # noqa: E402
 from django.utils import timezone  # noqa: E402
 from django.utils.safestring import mark_safe  # noqa: E402
 
-from rollback_portal import static_files  # noqa: E402
-from rollback_portal.bundles import BUNDLES  # noqa: E402
+from apps.portal.assets import static_files  # noqa: E402
+from apps.portal.assets.bundles import BUNDLES  # noqa: E402
 
 STARTED_AT = float(os.environ.get("LIVE_SITE_STARTED_AT", "0"))
 REQUEST_LOG = Path(os.environ.get("LIVE_SITE_JOURNAL", os.devnull))

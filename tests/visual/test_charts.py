@@ -10,8 +10,8 @@ import time_machine
 from django.utils import timezone
 
 from apps.metrics.chart_data import Column, ColumnChart, Series
-from rollback_portal.templatetags.charts import error_chart, sparkline
-from rollback_portal.templatetags.column_charts import bar_chart, line_chart
+from apps.portal.templatetags.charts import error_chart, sparkline
+from apps.portal.templatetags.column_charts import bar_chart, line_chart
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 SERIES = [Series("Succeeded", "series-soft"), Series("Failed", "series-danger")]

@@ -14,9 +14,10 @@ from django.template.loader import render_to_string
 from django.utils import timezone
 from playwright.sync_api import Browser, BrowserContext, Page, expect
 
-from rollback_portal import gallery, static_files
-from rollback_portal.bundles import BUNDLES
-from rollback_portal.templatetags.marks import MARKS
+from apps.portal.assets import static_files
+from apps.portal.assets.bundles import BUNDLES
+from apps.portal.templatetags.marks import MARKS
+from apps.portal.views import gallery
 from tests.stories.cast import AXE_ALL_RULES, AXE_CONTRAST_RULES, AXE_SIZE_RULES, run_axe
 from tests.visual.conftest import ROOT
 from tests.visual.live_site import CSP

@@ -9,7 +9,7 @@ import time_machine
 from django.template import engines
 from django.utils import timezone
 
-from rollback_portal.templatetags import formatting, marks, times
+from apps.portal.templatetags import formatting, marks, times
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 

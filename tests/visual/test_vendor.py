@@ -11,9 +11,9 @@ from django.template.loader import render_to_string
 from django.test import Client
 from django.utils import timezone
 
-from rollback_portal import gallery
-from rollback_portal.menu import SECTIONS
-from rollback_portal.templatetags.marks import MARKS
+from apps.portal.navigation.menu import SECTIONS
+from apps.portal.templatetags.marks import MARKS
+from apps.portal.views import gallery
 from tests.visual.conftest import ROOT
 
 STATIC = ROOT / "static"

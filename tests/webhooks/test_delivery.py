@@ -14,12 +14,12 @@ from apps.core.task_isolation import start_thread
 from apps.incidents import events as incident_events
 from apps.incidents import lifecycle as incidents
 from apps.notifications.models import Notification
+from apps.portal.database import retention
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import HANDLERS, consume_events
 from apps.webhooks import lifecycle, sending, worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
-from rollback_portal import retention
 from rollback_portal.sdk import http_client
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes

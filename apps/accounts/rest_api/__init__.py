@@ -1,4 +1,4 @@
-"""The REST API toolkit shared by all apps. Only rollback_portal/api.py mounts the apps' routers.
+"""The REST API toolkit shared by all apps. Only apps/portal/api/root.py mounts the apps' routers.
 
 An app's `api.py`:
 

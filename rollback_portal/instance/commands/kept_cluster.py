@@ -26,7 +26,7 @@ SCHEMA_INPUT_PATTERNS = (
     "apps/core/ids.py",
     "apps/timeline/**/*.py",
     "tests/template.py",
-    "rollback_portal/schema_baseline.*",
+    "apps/portal/database/schema_baseline.py.*",
     "rollback_portal/instance/databases/postgres.py",
     "programs.lock",
     "requirements.lock",

@@ -5,7 +5,7 @@ import sysconfig
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from rollback_portal.distribution import PACKAGE, ROOT
+from rollback_portal.distribution import ROOT
 
 
 def exists(name: str) -> bool:
@@ -21,7 +21,6 @@ def suggest(name: str, extra_names: Iterable[str]) -> list[str]:
 
 def _find_command_files(name: str) -> Iterator[Path]:
     pattern = f"management/commands/{name}.py"
-    yield from PACKAGE.glob(pattern)
     yield from (ROOT / "apps").glob(f"*/{pattern}")
     site_packages = Path(sysconfig.get_path("purelib"))
     yield from site_packages.glob(f"*/{pattern}")

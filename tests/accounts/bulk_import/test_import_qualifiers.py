@@ -16,7 +16,7 @@ from apps.accounts.models import Holiday, Organisation, Person
 from apps.accounts.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.accounts.people.people_import import PEOPLE_IMPORTER
 from apps.incidents.client_import import CLIENT_IMPORT
-from rollback_portal.templatetags.formatting import visible
+from apps.portal.templatetags.formatting import visible
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.html import compact_html
 

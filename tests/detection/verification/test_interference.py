@@ -9,10 +9,10 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents import scope, scope_changes
 from apps.incidents.models import Incident
+from apps.portal.database.clock_jumps import reschedule_after_jump
 from apps.releases.marking import mark_unfit
 from apps.releases.verification import interference
 from apps.status_pages.models import Component, Maintenance
-from rollback_portal.clock_jumps import reschedule_after_jump
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
 from tests.timeline.consuming import consuming_events

@@ -11,11 +11,11 @@ from django.utils import timezone
 from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation, VerificationSample
+from apps.portal.database.retention import RETENTION_RULES
 from apps.releases.verification import observations, polling, sampling
 from apps.rollbacks.engine import periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.models import Event
-from rollback_portal.retention import RETENTION_RULES
 from tests.detection.verification.conftest import Team
 
 TASKS = [task for task in list_periodic_tasks() if task.function.__module__ == polling.__name__]

@@ -90,7 +90,7 @@ class DrillScenario(Scenario):
 
 @pytest.fixture
 def scenario(transactional_db, provider_simulators, fast_engine, settings):
-    settings.EMAIL_BACKEND = "rollback_portal.smtp.EmailBackend"  # notifications are only queued
+    settings.EMAIL_BACKEND = "apps.portal.smtp.EmailBackend"  # notifications are only queued
     provider_simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
     return DrillScenario(provider_simulators, *create_rows(provider_simulators), incident=None)
 

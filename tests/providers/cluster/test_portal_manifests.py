@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import pytest
 
-from rollback_portal.management.commands.examples import list_examples
+from apps.portal.management.commands.examples import list_examples
 from tests.conventions.sources import read_document
 from tests.instance.watching import eventually
 from tests.providers.cluster.control_plane import Cluster

@@ -12,10 +12,10 @@ from cryptography.fernet import Fernet
 from django.core.management import call_command
 
 from apps.accounts.models import User
+from apps.portal.monitoring import doctor
 from apps.providers.connections import credentials, key_rotation
 from apps.providers.models import Connection
 from apps.timeline.models import Event
-from rollback_portal import doctor
 from tests.accounts.factories import UserFactory
 from tests.providers.factories import ConnectionFactory
 

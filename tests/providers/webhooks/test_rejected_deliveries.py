@@ -9,8 +9,8 @@ import pytest
 from django.db.models import F
 from django.urls import reverse
 
+from apps.portal.database import retention
 from apps.providers.models import Connection, RejectedDelivery
-from rollback_portal import retention
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.support.connection_api import api_client_for

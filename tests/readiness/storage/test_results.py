@@ -8,11 +8,11 @@ from django.db import IntegrityError
 from django.utils import timezone
 
 from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.portal.database.clock_jumps import reschedule_after_jump
 from apps.readiness import checking, rechecks
 from apps.readiness.current import UnknownReason, get_readiness, get_readiness_by_environment
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.stored_results import parse_results
-from rollback_portal.clock_jumps import reschedule_after_jump
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.storage.conftest import PASSED, REJECTED_TOKEN, advance_time, get_row

@@ -13,12 +13,12 @@ from apps.checks.probe import run_due_probes
 from apps.core.clock import frozen_at
 from apps.health.models import ProbeRound
 from apps.health.status import get_health
+from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.verification import hold_time
-from rollback_portal.clock_jumps import ClockMonitor
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 
 CLOCK_SKEW = timedelta(hours=3)

@@ -14,9 +14,10 @@ from django.db import connection
 from psycopg_pool import PoolTimeout
 
 from apps.core.periodic_tasks import PeriodicTask
+from apps.portal.http import lifespan
+from apps.portal.monitoring import metrics
 from apps.providers.connections import listeners
 from apps.rollbacks.engine import known_keys, loop, periodic, worker
-from rollback_portal import lifespan, metrics
 
 Fail = Callable[..., None]
 

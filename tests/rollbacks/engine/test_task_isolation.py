@@ -18,9 +18,9 @@ from apps.core.task_isolation import (
     process_queue,
     run_phases,
 )
+from apps.portal.monitoring import doctor, metrics
+from apps.portal.monitoring.engine_status import load_engine_status
 from apps.rollbacks.engine import periodic, task_health, worker
-from rollback_portal import doctor, metrics
-from rollback_portal.engine_status import load_engine_status
 from tests.accounts.factories import OrganisationFactory
 
 pytestmark = pytest.mark.usefixtures("caplog")

@@ -25,6 +25,7 @@ from apps.metrics.segregation_of_duties import report
 from apps.metrics.segregation_of_duties.schemas import AuditedChangeResponse
 from apps.metrics.selection import Selection
 from apps.notifications.models import Notification
+from apps.portal.monitoring.metrics import PortalCollector
 from apps.postmortems import draft, timeline_selection
 from apps.providers.models import Connection
 from apps.rollbacks.groups import lifecycle as groups
@@ -32,7 +33,6 @@ from apps.rollbacks.groups.proposals import MemberRequest
 from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
-from rollback_portal.metrics import PortalCollector
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

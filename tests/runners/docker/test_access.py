@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from apps.deployments.models import Environment
+from apps.portal.views.client_zipapp import build_archive
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.engine import loop
 from apps.timeline.models import Event
-from rollback_portal.client_zipapp import build_archive
 from rollback_portal.runner.agent.history_recorder import HistoryRecorder
 from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.local.target import list_local_targets

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.client_zipapp import build_archive
+from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner import command_line
 from rollback_portal.runner.installer import commands
 from rollback_portal.runner.installer.host import InstallError

@@ -12,7 +12,7 @@ from scim2_server.routing import ROUTES as SCIM_ROUTES
 from apps.accounts import rest_api
 from apps.accounts.scim.server import RESOURCE_TYPES
 from apps.assistants.tools import TOOLS
-from rollback_portal.api import api
+from apps.portal.api.root import api
 from tests.accounts.support.scim import GROUP_SCHEMA, PATCH_SCHEMA, USER_SCHEMA
 from tests.openapi import omit_deprecated
 

@@ -1,0 +1,1 @@
+"""The root of the REST API and its OpenAPI document."""

@@ -1,0 +1,1 @@
+"""Serves stylesheets, scripts and templates."""

@@ -1,0 +1,245 @@
+"""Backup and restore of an installation as one file: its database, secrets and audit log anchors.
+
+The file is a tar archive of `about.json`, `secrets`, `anchors` and `database.dump`. The dump can also be read by
+`pg_restore`.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import IO
+
+from django.conf import settings
+from django.core.management.base import CommandError
+from django.db import connections
+from django.db.backends.postgresql.client import DatabaseClient
+
+from apps.core.clock import database_now, format_timestamp
+from apps.portal.database.grants import grant_privileges
+from apps.portal.database.version import major_version
+from rollback_portal.distribution import VERSION, format_command
+from rollback_portal.instance.terminal import RESOURCE_ERRNOS
+
+FORMAT_VERSION = 1
+MANIFEST_MEMBER = "about.json"
+SECRETS_MEMBER = "secrets"
+ANCHORS_MEMBER = "anchors"
+ANCHOR_KEY_MEMBER = "anchor-key"
+DUMP_MEMBER = "database.dump"
+MAX_ERROR_OUTPUT_LENGTH = 600
+RESET_SCHEMA_SQL = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
+SCRIPT_HEADER_BYTES = 1024
+MAX_RESTORE_ATTEMPTS = 5  # a running portal can deadlock the restore, which then rolls back
+DEADLOCK_SQLSTATE = "40P01"  # psql prints it when VERBOSITY is verbose, in every locale
+
+
+@dataclass(frozen=True)
+class Manifest:
+    """A backup's metadata."""
+
+    made_at: str
+    version: str
+    mode: str
+    format: int = FORMAT_VERSION
+
+
+def create(path: Path) -> Manifest:
+    """Write a backup with mode 0600. The installation may be running. Raises CommandError."""
+    if path.exists():
+        raise CommandError(f"{path} already exists. No backup was written. Choose a different file name.")
+    created_at = str(format_timestamp(database_now()))
+    manifest = Manifest(created_at, VERSION, settings.MODE)
+    encryption_keys = ",".join(settings.ENCRYPTION_KEYS)
+    secrets = f"SECRET_KEY={settings.SECRET_KEY}\nENCRYPTION_KEYS={encryption_keys}\n"
+
+    with _open_atomic_write(path) as output, tempfile.TemporaryDirectory(dir=path.parent) as temp_dir:
+        dump = Path(temp_dir) / DUMP_MEMBER
+        _run_postgres_tool(["pg_dump", "--format=custom", "--no-owner", "--no-privileges", f"--file={dump}"])
+        with tarfile.open(fileobj=output, mode="w") as archive:
+            _add_member(archive, MANIFEST_MEMBER, json.dumps(asdict(manifest)).encode())
+            _add_member(archive, SECRETS_MEMBER, secrets.encode())
+            # Anchors are checkpoints of the audit log's hash chain that are kept outside the database.
+            if settings.ANCHOR_FILE.exists():
+                archive.add(settings.ANCHOR_FILE, ANCHORS_MEMBER)
+            if settings.ANCHOR_KEY_FILE.exists():
+                archive.add(settings.ANCHOR_KEY_FILE, ANCHOR_KEY_MEMBER)
+            archive.add(dump, DUMP_MEMBER)
+
+    with suppress(OSError):  # this file is only used to report the age of the last backup
+        settings.LAST_BACKUP_FILE.write_text(f"{manifest.made_at}\n")
+    return manifest
+
+
+def restore(path: Path) -> Manifest:
+    """Replace the entire database with a backup, in one transaction. Raises CommandError."""
+    with _open_archive(path) as archive:
+        manifest = _read_manifest(archive, path)
+        _require_encryption_keys(archive, path)
+        connections.close_all()
+        with tempfile.TemporaryDirectory() as temp_dir:
+            script = Path(temp_dir) / "restore.sql"
+            dump = Path(temp_dir) / DUMP_MEMBER
+            with _open_member(archive, DUMP_MEMBER, path) as member, dump.open("wb") as dump_file:
+                shutil.copyfileobj(member, dump_file)
+            # Convert the dump to an SQL script, so that psql can drop the old schema and load it in one transaction.
+            _run_postgres_tool(
+                ["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], connect=False
+            )
+            if major_version() < 17:  # the transaction_timeout setting is new in Postgres 17
+                _disable_transaction_timeout(script)
+            _replace_database(script)
+
+    # The dump has no privileges. Grant them now, as the table owner, so that a running portal can keep reading.
+    if "owner" in settings.DATABASES:
+        grant_privileges("owner")
+    return manifest
+
+
+def _disable_transaction_timeout(script: Path) -> None:
+    """Comment out a setting that pg_restore 17 and newer always emit and that Postgres 16 rejects.
+
+    Only the header is edited, in place: the rest of the script is large and contains user data.
+    """
+    with script.open("r+b") as script_file:
+        header = script_file.read(SCRIPT_HEADER_BYTES)
+        offset = header.find(b"\nSET transaction_timeout = 0;\n")
+        if offset >= 0:
+            script_file.seek(offset)
+            script_file.write(b"\n-- ")  # overwrites "SET" with a comment marker of the same length
+
+
+def _replace_database(script: Path) -> None:
+    """Drop the schema and run the SQL script in one transaction, retrying on deadlock."""
+    command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
+    # Verbose errors include the SQLSTATE, by which a deadlock is recognised.
+    command += ["--set=VERBOSITY=verbose", f"--command={RESET_SCHEMA_SQL}", f"--file={script}"]
+    for attempt in range(1, MAX_RESTORE_ATTEMPTS + 1):
+        try:
+            _run_postgres_tool(command)
+            break
+        except CommandError as error:
+            is_deadlock = DEADLOCK_SQLSTATE in str(error)
+            if not is_deadlock or attempt == MAX_RESTORE_ATTEMPTS:
+                raise
+
+
+def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
+    """Return the backup's manifest. Raises CommandError if its version or mode is incompatible."""
+    manifest_json = _read_member(archive, MANIFEST_MEMBER, path)
+    manifest = Manifest(**json.loads(manifest_json))
+    if manifest.format > FORMAT_VERSION or _parse_version(manifest.version) > _parse_version(VERSION):
+        raise CommandError(
+            f"{path} was created by version {manifest.version}, but this is version {VERSION}. Nothing was "
+            f"changed. Restore the backup with version {manifest.version} or newer."
+        )
+    source = "demo" if manifest.mode == "demo" else "regular"
+    target = "demo" if settings.MODE == "demo" else "regular"
+    if source != target:
+        raise CommandError(
+            f"Cannot restore {path}: it is a backup of a {source} installation, but this is a {target} installation. "
+            "Nothing was changed. Restore it into a new data directory."
+        )
+    return manifest
+
+
+def _require_encryption_keys(archive: tarfile.TarFile, path: Path) -> None:
+    """Reject a backup whose credentials cannot be decrypted with this installation's keys."""
+    secrets_text = _read_member(archive, SECRETS_MEMBER, path).decode()
+    secrets = dict(line.split("=", 1) for line in secrets_text.splitlines())
+    backup_keys = secrets["ENCRYPTION_KEYS"].split(",")
+    if all(key in settings.ENCRYPTION_KEYS for key in backup_keys):
+        return
+    raise CommandError(
+        f"{path} was created with different ENCRYPTION_KEYS, so its credentials cannot be decrypted here. "
+        f"Nothing was changed. Restore it into a new data directory (`{format_command('portal')} --data-dir "
+        "NEW restore FILE`), or append its keys to ENCRYPTION_KEYS (print them with `tar -xOf FILE "
+        f"{SECRETS_MEMBER}`)."
+    )
+
+
+def _run_postgres_tool(command: Sequence[str], *, connect: bool = True) -> None:
+    """Run a Postgres client tool; with `connect`, on our database as the table owner. Raises CommandError."""
+    program, *options = command
+    env: dict[str, str] = {}
+    if connect:
+        alias = "owner" if "owner" in settings.DATABASES else "default"
+        # Reuse the connection options that Django builds for psql.
+        psql_command, client_env = DatabaseClient.settings_to_cmd_args_env(settings.DATABASES[alias], options)
+        _psql_program, *options = psql_command
+        env = client_env or {}
+    try:
+        process = subprocess.run([program, *options], env={**os.environ, **env}, capture_output=True, text=True)
+    except FileNotFoundError:
+        raise CommandError(f"{program} not found. Nothing was changed. Install the Postgres 18 client tools.") from None
+    if "row-level security" in process.stderr:
+        raise CommandError(
+            "Row-level security prevents the application's database role from reading all rows. Nothing was "
+            "changed. Set DATABASE_OWNER_URL to connect as the table owner."
+        )
+    if process.returncode:
+        stderr_tail = process.stderr.strip()[-MAX_ERROR_OUTPUT_LENGTH:]
+        raise CommandError(f"{program} failed. Nothing was changed. Error output: {stderr_tail}")
+
+
+@contextmanager
+def _open_atomic_write(path: Path) -> Iterator[IO[bytes]]:
+    """Yield a temporary file with mode 0600 that is renamed to `path` once complete."""
+    temp_path = path.with_name(f"{path.name}.part")
+    try:
+        descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with os.fdopen(descriptor, "wb") as output:
+            yield output
+            output.flush()
+            os.fsync(output.fileno())
+        temp_path.replace(path)
+    except OSError as error:
+        raise CommandError(f"Could not write {path}: {error.strerror}. No backup was created.") from None
+    finally:
+        temp_path.unlink(missing_ok=True)
+
+
+@contextmanager
+def _open_archive(path: Path) -> Iterator[tarfile.TarFile]:
+    """Open a backup. Errors while opening or extracting it, also in the caller's block, become CommandError."""
+    try:
+        with tarfile.open(path, "r:") as archive:
+            yield archive
+    except (OSError, tarfile.TarError, KeyError, ValueError) as error:
+        if getattr(error, "errno", 0) in RESOURCE_ERRNOS:
+            raise CommandError(
+                f"Not enough space in {tempfile.gettempdir()} to extract {path} ({error}). Nothing was "
+                "changed. Free up space or set TMPDIR to another directory."
+            ) from None
+        raise CommandError(f"{path} is not a complete backup ({error}). Nothing was changed.") from None
+
+
+def _open_member(archive: tarfile.TarFile, name: str, path: Path) -> IO[bytes]:
+    member = archive.extractfile(name)
+    if member is None:
+        raise CommandError(f"{path} is not a valid backup. Nothing was changed.")
+    return member
+
+
+def _read_member(archive: tarfile.TarFile, name: str, path: Path) -> bytes:
+    return _open_member(archive, name, path).read()
+
+
+def _add_member(archive: tarfile.TarFile, name: str, content: bytes) -> None:
+    member = tarfile.TarInfo(name)
+    member.size = len(content)
+    member.mode = 0o600
+    archive.addfile(member, io.BytesIO(content))
+
+
+def _parse_version(version: str) -> list[int]:
+    return [int(part) for part in version.split(".") if part.isdecimal()]

@@ -1,0 +1,1 @@
+"""Prepares and maintains the portal's database: schema, grants, functions and retention."""

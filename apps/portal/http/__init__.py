@@ -1,0 +1,1 @@
+"""What every request passes through: the ASGI handler, size limits, deprecated URLs and error pages."""

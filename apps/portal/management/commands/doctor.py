@@ -1,0 +1,48 @@
+"""`doctor`: run the installation's health checks."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser
+from collections.abc import Iterable
+from typing import Any
+
+from django.core.management.base import BaseCommand
+
+from apps.portal.monitoring.dependency_audit import audit_packages
+from apps.portal.monitoring.doctor import ERROR, Finding, check_workers, run_checks
+from apps.portal.monitoring.engine_status import load_engine_status
+
+
+class Command(BaseCommand):
+    """Exit 0 unless a check reports an error. Warnings are printed but do not fail.
+
+    With --audit: exit 1 if a package has a known vulnerability, or 3 if the audit was incomplete.
+    """
+
+    help = "Check the database, roles, migrations, workers, broker and settings."
+    requires_system_checks = []  # the checks load every URL, which is slow
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        """Add the options. Django adds --skip-checks only to commands that run system checks."""
+        parser.add_argument("--worker", action="store_true", help="only check that a worker passes its self-test")
+        parser.add_argument(
+            "--audit", action="store_true", help="only check installed packages for known vulnerabilities"
+        )
+        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
+
+    def handle(self, *args: str, **options: Any) -> None:
+        if options["audit"]:
+            report = audit_packages()
+            self._print_findings(report.findings)
+            sys.exit(report.exit_code)
+
+        checks = check_workers(load_engine_status()) if options["worker"] else run_checks()
+        findings = list(checks)
+        self._print_findings(findings)
+        has_errors = any(finding.level == ERROR for finding in findings)
+        sys.exit(1 if has_errors else 0)
+
+    def _print_findings(self, findings: Iterable[Finding]) -> None:
+        for finding in findings:
+            self.stdout.write(f"{finding.level:8} {finding.text}")

@@ -1,0 +1,44 @@
+"""Django's `migrate`, with a check of the Postgres version, a schema baseline and generated database functions."""
+
+from __future__ import annotations
+
+from typing import Any
+from unittest.mock import patch
+
+from django.core.management.base import CommandParser
+from django.core.management.commands import migrate
+
+from apps.portal.database.functions import create_functions, list_missing_functions
+from apps.portal.database.migration_state import LazyMigrationExecutor
+from apps.portal.database.schema_baseline import load_baseline
+from apps.portal.database.version import require_supported_version
+
+# With any of these, Django applies no migration.
+NO_MIGRATION_OPTIONS = ("check_unapplied", "plan", "prune")
+# With any of these, the caller does not want every migration applied, or wants them replayed.
+SKIP_BASELINE_OPTIONS = (*NO_MIGRATION_OPTIONS, "app_label", "fake", "skip_baseline")
+
+
+class Command(migrate.Command):
+    """Refuses an unsupported server, on which the migrations would fail halfway."""
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        """Add --skip-baseline to Django's options."""
+        super().add_arguments(parser)
+        parser.add_argument(
+            "--skip-baseline", action="store_true", help="Replay every migration, even on an empty database."
+        )
+
+    def handle(self, *args: str, **options: Any) -> None:
+        """Check the server version, load the baseline if the database is empty, migrate, and create the functions."""
+        require_supported_version(options["database"])
+        # The baseline is an SQL snapshot of the migrated schema. Options such as --plan and --fake rule it out.
+        use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
+        if use_baseline:
+            was_loaded = load_baseline(options["database"])
+            if was_loaded and options["verbosity"]:
+                self.stdout.write("Loaded the schema baseline.")
+        with patch.object(migrate, "MigrationExecutor", LazyMigrationExecutor):  # the command has no hook for this
+            super().handle(*args, **options)
+        if not any(options[name] for name in NO_MIGRATION_OPTIONS):
+            create_functions(options["database"], list_missing_functions(options["database"]))

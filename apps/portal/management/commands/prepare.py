@@ -1,0 +1,160 @@
+"""`prepare`: set up the database for this version: schema, grants, bundled playbooks and rules."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+
+from django.conf import settings
+from django.core.management import call_command
+from django.core.management.base import BaseCommand, CommandError
+from django.db import connections
+from django.db.migrations.loader import MigrationLoader
+
+from apps.accounts.models import Organisation
+from apps.accounts.sign_in import first_administrator
+from apps.approvals.rules.standard_rules import create_missing_rules
+from apps.demo import people
+from apps.playbooks import legacy_autosaves
+from apps.playbooks.shipped import publish_applicable
+from apps.portal.database.grants import grant_privileges
+from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
+from apps.portal.database.version import require_supported_version
+from apps.portal.warm_up import warm_up
+from apps.rollbacks.engine import known_keys, restore_guard
+from apps.rollbacks.models import KnownKeys
+
+
+class Command(BaseCommand):
+    """`prepare [--demo] [--new-keys] [--single-node] [--setup-link]`. Idempotent; an older version may be running."""
+
+    help = (
+        "Run migrations as the owner role, grant privileges to the application role, and install the default "
+        "playbooks and approval rules."
+    )
+    requires_system_checks = []  # the checks load every URL, which is slow
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        """Add the options. Django adds --skip-checks only to commands that run system checks."""
+        parser.add_argument("--demo", action="store_true", help="also seed the demo data")
+        parser.add_argument("--new-keys", action="store_true", help="accept a changed SECRET_KEY or ENCRYPTION_KEYS")
+        parser.add_argument(
+            "--single-node",
+            action="store_true",
+            help="single-machine database: adopt this machine's keys and instance name",
+        )
+        parser.add_argument("--setup-link", action="store_true", help="print a setup link if no organisation exists")
+        parser.add_argument("--alone", action="store_true", dest="single_node", help="deprecated; use --single-node")
+        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
+
+    def handle(self, *args: str, **options: Any) -> None:
+        """Check the preconditions and prepare the database, under an advisory lock."""
+        owner_alias = "owner" if "owner" in settings.DATABASES else "default"
+        single_node = options["single_node"]
+        new_keys = single_node or options["new_keys"]  # with a single machine, changed keys are intentional
+        require_direct_connection()
+        require_supported_version(owner_alias)
+        with hold_prepare_lock(owner_alias):
+            require_upgradable_schema(owner_alias)
+            require_matching_mode(owner_alias, demo=options["demo"])
+            require_known_keys(owner_alias, keys_changed=new_keys)
+            self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
+        if options["setup_link"] and not Organisation.objects.exists():
+            self.stdout.write(f"SETUP_URL={first_administrator.create_link()}")
+
+    def _prepare(self, owner_alias: str, *, demo: bool, new_keys: bool, single_node: bool) -> None:
+        """Migrate the schema, register this machine's keys, and install the default playbooks and rules."""
+        call_command("migrate", database=owner_alias, interactive=False, verbosity=0)
+        call_command("createcachetable", database=owner_alias, verbosity=0)
+        if owner_alias == "owner":  # a separate role owns the schema, so the application role needs grants
+            grant_privileges(owner_alias)
+
+        # Setting up an organisation needs slow imports. Do them now, not inside its transactions below.
+        has_organisation_to_set_up = demo or Organisation.objects.exists()
+        if has_organisation_to_set_up:
+            warm_up()
+        if single_node and known_keys.get_instance_name() != settings.INSTANCE:
+            # The data directory was moved or copied. Freeze rollbacks, which the original may have run or be running.
+            restore_guard.halt_as_copy("another data directory")
+            known_keys.set_instance_name(settings.INSTANCE)
+        if new_keys:
+            known_keys.accept_new_keys()
+        instance_name = known_keys.register_keys()
+        self.stdout.write(f"PORTAL_INSTANCE={instance_name}")  # the launcher on a second machine adopts this name
+
+        for organisation in Organisation.objects.all():
+            publish_applicable(organisation)
+            create_missing_rules(organisation)
+        legacy_autosaves.migrate_all()
+        if demo:
+            from apps.demo.seed import seed
+
+            seed()
+
+
+@contextmanager
+def hold_prepare_lock(owner_alias: str) -> Iterator[None]:
+    """Hold an advisory lock, so that machines that start simultaneously prepare the database in turn."""
+    with closing(open_raw_connection(owner_alias)) as lock_connection:
+        lock_connection.execute("SET statement_timeout = 0")
+        lock_connection.execute("SET lock_timeout = 0")
+        lock_connection.execute("SELECT pg_advisory_lock(hashtext('prepare'))")
+        yield
+
+
+def require_direct_connection() -> None:
+    """Reject a connection pooler, behind which row-level security could hide rows or expose other tenants'."""
+    for alias, variable in (("default", "DATABASE_URL"), ("owner", "DATABASE_OWNER_URL")):
+        if alias not in settings.DATABASES:
+            continue
+        if reason := detect_pooler(alias):
+            raise CommandError(f"{variable} cannot be used. {reason} Nothing was changed.")
+
+
+def require_matching_mode(owner_alias: str, *, demo: bool) -> None:
+    """Refuse to use a demo database as a real installation, or to add demo data to a real one."""
+    if demo and people.is_installation(owner_alias):
+        raise CommandError(
+            "This database contains a regular installation, which the demo's public credentials would "
+            "expose. Nothing was changed. Use a separate database for the demo."
+        )
+    expects_demo = demo or settings.MODE == "demo"
+    if not expects_demo and people.is_demo(owner_alias):
+        raise CommandError(
+            "This database contains a demo with public sign-in credentials, which would expose any real "
+            "data. Nothing was changed. Use a separate database, or run `retire-demo` first."
+        )
+
+
+def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
+    """Reject a machine whose keys differ from those registered in the database.
+
+    Reads as the owner role, because after an interrupted run the application role may have no privileges yet.
+    """
+    if keys_changed:
+        return  # the operator has accepted the new keys
+    table_names = connections[owner_alias].introspection.table_names()
+    if KnownKeys._meta.db_table not in table_names:
+        return  # not migrated yet, so no keys are registered
+    try:
+        known_keys.require_matching_keys(using=owner_alias)
+    except known_keys.KeyMismatchError as error:
+        raise CommandError(f"{error} Nothing was changed.") from None
+
+
+def require_upgradable_schema(owner_alias: str) -> None:
+    """Reject a database that has applied only some of the migrations that a squashed migration replaces.
+
+    Such a database dates from before the squash, and only the previous version can bring it up to date.
+    """
+    loader = MigrationLoader(connections[owner_alias], replace_migrations=False)
+    for migration in loader.replacements.values():
+        applied = [replaced for replaced in migration.replaces if replaced in loader.applied_migrations]
+        is_partly_applied = 0 < len(applied) < len(migration.replaces)
+        if is_partly_applied:
+            raise CommandError(
+                f"The database schema is too old to upgrade directly (see {migration}). Nothing was changed. "
+                "Start the previous version first, then upgrade to this one."
+            )

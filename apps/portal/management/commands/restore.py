@@ -1,0 +1,102 @@
+"""`restore`: replace the database with a backup."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentParser
+from io import StringIO
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+from django.core.management import call_command
+from django.core.management.base import BaseCommand, CommandError
+from django.db import connection
+
+from apps.accounts.management.errors import ask_confirmation
+from apps.accounts.models import Organisation, Person
+from apps.accounts.people import erasure
+from apps.core.exceptions import ApplicationError
+from apps.portal.backup import archive
+from apps.portal.backup.restore_lock import hold_restore_lock
+from apps.portal.database.version import require_supported_version
+from apps.rollbacks.engine import known_keys
+from apps.rollbacks.engine.restore_guard import halt_as_copy
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+
+
+class Command(BaseCommand):
+    """`restore FILE [--yes]`. Asks before overwriting data. The launcher handles `--dry-run` before Django starts."""
+
+    help = "Replace all data with a backup. Use --dry-run to test a backup without changing anything."
+    requires_system_checks = []
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument("file", type=Path, help="file created by the `backup` command")
+        parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
+        parser.add_argument(
+            "--dry-run", action="store_true", help="restore into a temporary directory, verify the result and delete it"
+        )
+        parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
+
+    def handle(self, *args: str, **options: Any) -> None:
+        """Restore the backup, migrate it, freeze rollbacks and print the next steps."""
+        if options["dry_run"]:
+            raise CommandError(
+                "--dry-run requires a temporary Postgres server, which this command cannot start. Nothing "
+                "was changed. Run `rollback-portal restore --dry-run FILE` on any machine instead."
+            )
+        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the launcher
+        path = (caller_dir / options["file"].expanduser()).resolve()
+        require_supported_version()
+        if organisation_names := _list_organisation_names():
+            self._confirm_overwrite(organisation_names, options["yes"])
+        with hold_restore_lock():
+            # Remember the erased users and this installation's name, which the restore overwrites, to reapply them.
+            erased_ids = erasure.list_erased_ids()
+            instance_name = known_keys.get_instance_name()
+            manifest = archive.restore(path)
+            # Migrate, and accept the current keys, which may have changed since the backup.
+            call_command("prepare", new_keys=True, stdout=StringIO())
+            known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
+            halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
+            erasure_messages = self._erase_again(erased_ids)  # before any output, as stdout may be closed
+        self.stdout.write(
+            f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
+            f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
+            "rollbacks are frozen pending review. See “After a restore” in docs/administer/backup-and-restore.md."
+        )
+        for message in erasure_messages:
+            self.stdout.write(message)
+
+    def _erase_again(self, erased_ids: list[UUID]) -> list[str]:
+        """Erase the personal data of previously erased users that the backup brought back. Return messages to print."""
+        if not erased_ids:
+            # Either no one was erased, or the record of it was lost with the old database. Only the operator knows.
+            return [
+                "Any users erased after the backup was created have been restored. Erase them again with: person "
+                "erase EMAIL."
+            ]
+        messages = []
+        for person in Person.objects.filter(pk__in=erased_ids, erased_at=None).select_related("organisation"):
+            try:
+                erased_person = erasure.erase(person, by=SYSTEM)
+                messages.append(f"{erased_person.name} was restored from the backup and erased again.")
+            except ApplicationError as error:
+                self.stderr.write(f"Could not erase restored user {person.email}. {error.message}")
+        return messages
+
+    def _confirm_overwrite(self, organisation_names: list[str], is_confirmed: bool) -> None:
+        if is_confirmed:
+            return
+        prompt_text = f"This will replace all data for {', '.join(organisation_names)}. Type yes to continue: "
+        if not ask_confirmation(prompt_text):
+            raise CommandError("Nothing was changed.")
+
+
+def _list_organisation_names() -> list[str]:
+    """Return up to three organisations that a restore would replace. A new database has no tables yet."""
+    if Organisation._meta.db_table not in connection.introspection.table_names():
+        return []
+    return list(Organisation.objects.values_list("name", flat=True)[:3])

@@ -1,0 +1,31 @@
+"""Django's command dispatcher, extended to warm up before a command that writes to the database."""
+
+from django.conf import settings
+from django.core.management import BaseCommand, ManagementUtility, get_commands
+
+# These load nothing inside a transaction, so they start faster without the warm-up; tests/instance/test_warm_up.py
+# checks those that write. New commands get the warm-up by default. `prepare` warms up only if there is data.
+SKIP_WARM_UP = frozenset(
+    {"audit", "backup", "doctor", "examples", "faults", "freeze", "prepare", "setup-link", "token"}
+)
+
+
+class PortalUtility(ManagementUtility):
+    """Runs `warm_up()` before the project's own commands, but not for their help text."""
+
+    def fetch_command(self, subcommand: str) -> BaseCommand:
+        """Return the command. For the project's own, preload slow imports so that they do not prolong a transaction."""
+        command = super().fetch_command(subcommand)
+        app_name = get_commands()[subcommand]
+        is_project_command = app_name.startswith("apps.")
+        needs_warm_up = is_project_command and subcommand not in SKIP_WARM_UP
+        is_help_command = self.argv[1] != subcommand  # as in `manage.py help SUBCOMMAND`
+        has_help_option = "--help" in self.argv or "-h" in self.argv
+        wants_help = is_help_command or has_help_option
+        if needs_warm_up or subcommand == "prepare":  # which warms up itself
+            settings.SERVES_API = False
+        if needs_warm_up and not wants_help:
+            from apps.portal.warm_up import warm_up  # imports models, so it needs django.setup()
+
+            warm_up()
+        return command

@@ -1,0 +1,1 @@
+"""The shell of every page: the menu, the sidebar and the search for pages."""
