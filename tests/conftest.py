@@ -35,7 +35,7 @@ from tests import db_cleanup, db_connections, statement_cache, template
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
     "tests.db_snapshots",
-    "tests.simulators",
+    "tests.simulators.fixtures",
     "tests.exclusive",
     "tests.scheduling",
     "tests.tiers",

@@ -18,8 +18,8 @@ GROUPED_PATHS = (
     "tests/stories/",
     "tests/acceptance/test_",
     "tests/security/test_matrix.py",
-    "tests/providers/simulators/test_vercel_command_line.py",
-    "tests/providers/cluster/",
+    "tests/simulators/test_vercel_command_line.py",
+    "tests/adapters/cluster/",
     "tests/runners/docker/",
     "tests/visual/",
     "tests/released/",
@@ -34,7 +34,7 @@ GROUPED_PATHS = (
 )
 # Groups that spend much of their time waiting for other processes. Running several at once leaves cores idle.
 WAITING_GROUPS = frozenset(
-    {"tests/stories/", "tests/acceptance/test_", "tests/providers/cluster/", "tests/runners/docker/", "tests/visual/"}
+    {"tests/stories/", "tests/acceptance/test_", "tests/adapters/cluster/", "tests/runners/docker/", "tests/visual/"}
 )
 WORKERS_PER_WAITING_GROUP = 3  # bin/test starts three workers per two cores, and two of them keep both cores busy
 

@@ -35,6 +35,8 @@ DEFAULT_PATHS = (
     "tests/acceptance/test_end_to_end.py",
     # Central tests of apps whose tests mostly commit.
     "tests/databases/test_exemptions.py",
+    "tests/portal/test_email_url.py",
+    "tests/portal/test_static_files.py",
     "tests/postmortems/test_lifecycle.py",
     "tests/readiness/test_evaluation.py",
     "tests/rollbacks/advice",
@@ -54,9 +56,9 @@ ALL_ONLY_PATHS = (
     "tests/conventions/test_navigation.py",
     "tests/conventions/test_page_rules.py",
     "tests/conventions/test_third_party_text.py",
-    "tests/providers/test_checks_contract.py",
-    "tests/providers/test_contract.py",
-    "tests/providers/test_routing.py",
+    "tests/adapters/contract/test_checks_contract.py",
+    "tests/adapters/contract/test_contract.py",
+    "tests/adapters/contract/test_routing.py",
     "tests/security/test_canaries.py",
     # Features with slow tests, in apps that keep their other tests in `bin/test`.
     "tests/client/playbooks",
@@ -64,8 +66,8 @@ ALL_ONLY_PATHS = (
     "tests/detection/verification",
     "tests/images",
     "tests/playbooks/documents",
-    "tests/providers/catalogue",
-    "tests/providers/simulators",
+    "tests/sdk/catalogue",
+    "tests/simulators",
 )
 # Tests that need a browser, a cluster, a whole instance or a large download, and the longest sweeps.
 SYSTEM_PATHS = (
@@ -74,8 +76,9 @@ SYSTEM_PATHS = (
     "tests/detection/test_real_alertmanager.py",
     "tests/faults",
     "tests/instance",
-    "tests/providers/adapters/test_prometheus_server.py",
-    "tests/providers/cluster",
+    "tests/portal",
+    "tests/adapters/test_prometheus_server.py",
+    "tests/adapters/cluster",
     "tests/release_model",
     "tests/released",
     "tests/rollbacks/test_built_in_playbooks.py",
@@ -106,7 +109,7 @@ class ExtendedGroup:
 # Slow variants of system tests. They do not run in CI, so do not add to this list to make CI faster.
 EXTENDED_GROUPS = (
     # Real third-party programs.
-    ExtendedGroup("tests/providers/cluster/", ("test_end_to_end.py", "test_rollback.py")),
+    ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
     ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "[current CLI]")),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
@@ -131,7 +134,7 @@ EXTENDED_GROUPS = (
         ),
     ),
     # Faults and restarts of whole instances.
-    ExtendedGroup("tests/instance/test_warm_up.py::test_commands_import_nothing"),
+    ExtendedGroup("tests/portal/test_warm_up.py::test_commands_import_nothing"),
     ExtendedGroup("tests/acceptance/test_faults.py", ("[paging-reset_after]",)),
     ExtendedGroup("tests/acceptance/test_two_machines.py"),
     ExtendedGroup("tests/faults/runner/test_campaign.py"),
@@ -151,7 +154,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/detection/test_large_alert_groups.py::test_lifecycle_of_a_group_of_5000_alerts"),
     # Tests of the simulators and of the fault checker.
     ExtendedGroup("tests/faults/test_seeded_bugs.py"),
-    ExtendedGroup("tests/providers/simulators/test_vercel_command_line.py"),
+    ExtendedGroup("tests/simulators/test_vercel_command_line.py"),
 )
 
 

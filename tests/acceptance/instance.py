@@ -22,7 +22,7 @@ from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
 from rollback_portal.instance.processes import build_parent_death_hook
 from tests.acceptance.client import PortalApi
 from tests.free_ports import IMMEDIATE_BIND_PORTS, find_free_port
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 ROOT = Path(__file__).resolve().parents[2]
 START_TIMEOUT_SECONDS = 600.0  # allows for a machine busy with other tests

@@ -1,7 +1,7 @@
 """Provider faults: each change is applied exactly once and is reported accurately.
 
-One full rollback per kind of fault, each at one provider. `tests/providers/test_contract.py` and
-`tests/providers/test_faulty_proxy.py` cover every fault at every provider without a running instance.
+One full rollback per kind of fault, each at one provider. `tests/adapters/contract/test_contract.py` and
+`tests/adapters/contract/test_faulty_proxy.py` cover every fault at every provider without a running instance.
 """
 
 from __future__ import annotations

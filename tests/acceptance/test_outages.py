@@ -13,7 +13,7 @@ from tests.acceptance.consistency import assert_consistent
 from tests.acceptance.instance import PortalInstance
 from tests.acceptance.waiting import wait_until
 from tests.acceptance.world import GOOD_RELEASE, World
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 
 def test_approved_rollback_runs_while_broker_is_down(portal: PortalInstance, world: World) -> None:

@@ -10,7 +10,7 @@ from django.http import HttpResponse
 from django.test import Client
 
 from tests.oidc.provider import CLIENT_SECRET
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 SSO_START_PATH, SSO_CALLBACK_PATH = "/accounts/single-sign-on/", "/accounts/single-sign-on/return/"
 

@@ -11,7 +11,7 @@ import psycopg
 
 from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
 from tests.benchmarks.stack import BenchmarkStack
-from tests.providers.catalogue.helpers import take_snapshot
+from tests.sdk.catalogue.helpers import take_snapshot
 
 TABLE = """
 CREATE TABLE t{number} (

@@ -32,13 +32,13 @@ from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support import databases
 from tests.benchmarks import monitoring
 from tests.benchmarks.footprint import measure_cpu, read_tree_cpu_seconds
 from tests.benchmarks.helpers import start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack
 from tests.deployments.factories import DeploymentFactory
 from tests.images.docker_registry import Registry, run_registry
-from tests.providers import databases
 from tests.providers.factories import ConnectionFactory
 
 MAX_SHARE = 0.2

@@ -26,11 +26,11 @@ from apps.timeline.models import Event
 from rollback_portal.adapters.slack.provider import Slack
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import deprovision
+from tests.adapters.support.slack_socket_mode import get_socket_state, wait_until
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.workspace import MIA, TEAM, deliver, get_text_with_urls, list_button_actions
 from tests.detection.factories import create_firing_alert
 from tests.incidents.factories import IncidentFactory, create_production_environment
-from tests.providers.support.slack_socket_mode import get_socket_state, wait_until
 
 __all__ = ["cleo", "rule"]
 

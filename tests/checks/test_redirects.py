@@ -12,7 +12,7 @@ from apps.deployments.models import Environment
 from apps.health import redirects, served_version
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.network import egress_policy, transport
-from tests.providers.relay import write_certificate
+from tests.adapters.support.relay import write_certificate
 from tests.runners.support.private_site import serve_site
 
 HOME = {"path": "/", "status": 200}

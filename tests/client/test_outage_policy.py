@@ -14,7 +14,7 @@ import yaml
 
 from rollback_portal.client import api_client, command_line, releases
 from rollback_portal.instance.data_dir import ROOT
-from tests.providers.relay import write_certificate
+from tests.adapters.support.relay import write_certificate
 
 ACTION = yaml.safe_load((ROOT / "pipelines/github/action.yml").read_text())["runs"]["steps"][0]
 JOBS = yaml.safe_load((ROOT / "pipelines/gitlab.yml").read_text())

@@ -18,6 +18,7 @@ from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.consumers import consume_events
+from tests.adapters.support.statuspage import get_page
 from tests.communications.support.paging_routes import PAGERDUTY_INCIDENT_ID, get_pagerduty_incident, pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -32,7 +33,6 @@ from tests.communications.support.subscribing import (
 from tests.communications.workspace import extract_path
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.statuspage import get_page
 
 __all__ = ["amy", "api_environment", "mail", "organisation", "pager"]
 

@@ -20,7 +20,7 @@ GUARANTEES = (
 )
 NEEDS_DOCKER_KUBERNETES_OR_BROWSER = (
     "tests/images",
-    "tests/providers/cluster",
+    "tests/adapters/cluster",
     "tests/runners/docker",
     "tests/stories",
     "tests/visual",

@@ -22,12 +22,12 @@ from apps.releases.tracking.host_polling import poll_now
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.adapters.conftest import allow_loopback
+from tests.adapters.support import databases
+from tests.adapters.support.relay import Relay
 from tests.deployments.conftest import _fast_password_hasher
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.providers import databases
-from tests.providers.conftest import allow_loopback
 from tests.providers.factories import ConnectionFactory
-from tests.providers.relay import Relay
 
 __all__ = ["_fast_password_hasher", "allow_loopback"]
 

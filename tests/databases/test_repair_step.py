@@ -24,10 +24,10 @@ from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support import databases
 from tests.approvals.baseline import approve_configuration
 from tests.client.support.command_line import run_cli
 from tests.databases.conftest import DATABASE_NAME, DROP_NOTE, REQUIRE_CURRENCY
-from tests.providers import databases
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
 __all__ = ["run_cli", "scenario"]

@@ -21,6 +21,7 @@ from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support.timestamps import YEAR_10000
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.factories import create_firing_alert
 from tests.detection.support.alert_state import connect, list_pages, notify, pager, skip_page_interval
@@ -28,7 +29,6 @@ from tests.detection.support.alerts import create_rule, environment, source
 from tests.detection.support.large_alert_groups import make_alerts, send
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.stage import api_client_for, browser_for
-from tests.providers.support.timestamps import YEAR_10000
 from tests.timeline.forging import get_noted_kind
 
 __all__ = ["api_client_for", "browser_for", "environment", "pager", "source"]

@@ -6,9 +6,9 @@ import uuid
 import pytest
 from cryptography.hazmat.primitives import serialization
 
+from tests.adapters.conftest import allow_loopback, forbidden_server, serve
+from tests.adapters.support.relay import write_certificate
 from tests.images.docker_registry import PASSWORD_HASH, USERNAME, TokenService, run_registry
-from tests.providers.conftest import allow_loopback, forbidden_server, serve
-from tests.providers.relay import write_certificate
 
 __all__ = ["allow_loopback", "forbidden_server", "serve"]
 

@@ -20,8 +20,8 @@ import jwt
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
+from tests.adapters.support.raw import RawServer, respond_with
 from tests.free_ports import find_free_port
-from tests.providers.raw import RawServer, respond_with
 
 USERNAME = "portal"
 PASSWORD = "pull-password-0123"

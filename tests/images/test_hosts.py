@@ -23,12 +23,12 @@ from rollback_portal.sdk.image_names import parse_image
 from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.hosts.catalogue import HOSTS
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
+from tests.adapters.support.kubernetes_groups import build_member
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.hosts.catalogue import HOSTS
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
-from tests.providers.support.kubernetes_groups import build_member
 
 
 def build_driver(simulators, slug):

@@ -14,6 +14,8 @@ from rollback_portal.sdk.image_names import parse_image
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.shared.oci.client import AnonymousClient
 from rollback_portal.sdk.shared.oci.session import DOCKER_HUB_URL
+from tests.adapters.support.raw import respond_by_route, respond_in_sequence, respond_with
+from tests.adapters.support.relay import write_certificate
 from tests.images.docker_registry import (
     BASIC_AUTHORISATION,
     DOCKER_LIST,
@@ -24,8 +26,6 @@ from tests.images.docker_registry import (
     USERNAME,
     run_registry,
 )
-from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with
-from tests.providers.relay import write_certificate
 from tests.runners.in_process import InProcessRunner
 
 PROVIDER = get_provider("oci_registry")

@@ -23,9 +23,9 @@ from rollback_portal.instance.databases.servers import DatabaseServers
 from tests.free_ports import find_free_port
 from tests.instance.composed import Compose
 from tests.instance.conftest import data_directory
-from tests.instance.prometheus import run_prometheus, wait_for_alerts
 from tests.instance.watching import SupervisorProcess, eventually
-from tests.simulators import send_request
+from tests.portal.prometheus import run_prometheus, wait_for_alerts
+from tests.simulators.fixtures import send_request
 
 FORBIDDEN_STATEMENTS = {
     "update an event": "UPDATE timeline_event SET text = 'nothing happened'",

@@ -14,7 +14,7 @@ from apps.portal.database.pooler_check import open_raw_connection
 from apps.portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
 from rollback_portal.instance import preparation
 from tests.instance.watching import eventually
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 from tests.stories.demo import Instance, running_instance
 
 WAITING_LOCKS_SQL = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted

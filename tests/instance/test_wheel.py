@@ -14,7 +14,7 @@ from hatchling.builders.wheel import WheelBuilder
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.data_dir import ROOT
-from tests.providers.support.example_plugin import EXAMPLE, installed_example
+from tests.adapters.support.example_plugin import EXAMPLE, installed_example
 
 __all__ = ["installed_example"]
 

@@ -11,10 +11,10 @@ from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import PersonFactory
+from tests.adapters.conftest import allow_loopback
 from tests.communications.fake_services import mail_server
 from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory
-from tests.providers.conftest import allow_loopback
 from tests.providers.factories import ConnectionFactory
 
 __all__ = ["allow_loopback"]

@@ -15,7 +15,7 @@ from joserfc import jwt
 from joserfc.jwk import KeySet
 
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, run_provider
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 REDIRECT_URI = "http://localhost/back"
 

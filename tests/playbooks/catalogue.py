@@ -2,7 +2,7 @@
 
 from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, build_provider_catalogue
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
-from tests.providers.foreign import ForeignProvider
+from tests.adapters.support.foreign import ForeignProvider
 
 
 def build_action(name, *parameters, risk=Risk.DISRUPTIVE, **overrides):

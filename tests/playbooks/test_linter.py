@@ -8,9 +8,9 @@ from apps.playbooks.definition.catalogue import Catalogue, build_provider_catalo
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.linter import RULES, build_report, lint
 from apps.playbooks.views.presenters import build_step_rows
+from tests.adapters.support.foreign import LOSS_SHARE, ForeignProvider
 from tests.playbooks.catalogue import CATALOGUE
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
-from tests.providers.foreign import LOSS_SHARE, ForeignProvider
 
 HEADER = "version: 1\nslug: a\nname: A\napprovals: {all_of: [founder], due_minutes: 5}\n"
 CHECK_STEP = "  - {name: Look, check: {path: /}}\n"

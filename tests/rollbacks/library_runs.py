@@ -13,7 +13,7 @@ from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 SimulatorCallback = Callable[[Simulators], Any]
 SetupAction = Callable[[Simulators, Environment], None]

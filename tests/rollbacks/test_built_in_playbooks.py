@@ -307,5 +307,5 @@ def test_mistyped_migration_is_rejected_while_planning(
 
 
 def test_every_built_in_playbook_has_a_case() -> None:
-    covered = {case.playbook for case in PLAYBOOK_CASES} | {"resume-gitops"}  # runs in tests/providers/cluster
+    covered = {case.playbook for case in PLAYBOOK_CASES} | {"resume-gitops"}  # runs in tests/adapters/cluster
     assert covered == {playbook.definition.slug for playbook in load_built_in()}

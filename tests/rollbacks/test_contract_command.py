@@ -21,11 +21,11 @@ from rollback_portal.sdk.contract import Finding
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.hosts.catalogue import HOSTS, Host
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
 from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
-from tests.providers.hosts.catalogue import HOSTS, Host
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
 
 pytestmark = pytest.mark.django_db

@@ -32,8 +32,8 @@ from rollback_portal.sdk.http_client import (
     Route,
 )
 from rollback_portal.sdk.runners import Job, JobKind, JobResult, JobStatus
-from tests.providers.conftest import Serve, allow_loopback, serve
-from tests.providers.raw import (
+from tests.adapters.conftest import Serve, allow_loopback, serve
+from tests.adapters.support.raw import (
     RawRequest,
     RawServer,
     Responder,
@@ -42,7 +42,7 @@ from tests.providers.raw import (
     respond_with,
     respond_with_bytes,
 )
-from tests.providers.relay import write_certificate
+from tests.adapters.support.relay import write_certificate
 from tests.runners.in_process import InProcessRunner
 
 __all__ = ["allow_loopback", "serve"]

@@ -14,8 +14,8 @@ from apps.providers.connections import lifecycle
 from apps.providers.models import RunnerJob
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support.command_migrations import MANAGE, write_project
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.command_migrations import MANAGE, write_project
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.rollbacks.support.scripts_and_commands import approve_as_cto, attach_connection
 from tests.runners.conftest import StartRunner

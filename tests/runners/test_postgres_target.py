@@ -18,11 +18,11 @@ from rollback_portal.sdk import ConnectionConfig, ProviderError
 from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.shared.catalogue import reader
 from tests.accounts.factories import OrganisationFactory
-from tests.providers import databases
-from tests.providers.catalogue import shop
-from tests.providers.catalogue.helpers import take_snapshot
+from tests.adapters.support import databases
 from tests.providers.factories import ConnectionFactory
 from tests.runners.in_process import InProcessRunner
+from tests.sdk.catalogue import shop
+from tests.sdk.catalogue.helpers import take_snapshot
 
 PROVIDER = get_provider("postgres_runner")
 PSQL = shutil.which("psql")

@@ -32,11 +32,11 @@ from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.sdk.network.runner_transport import Mutation
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.support.relay import write_certificate
 from tests.checks.support.probing import probe_environment
 from tests.deployments.factories import ServiceFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
-from tests.providers.relay import write_certificate
 from tests.runners.processes import wait_until
 from tests.runners.records import create_enrolled_runner, create_script_connection, set_last_seen
 from tests.runners.support.private_site import serve_site

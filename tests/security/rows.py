@@ -9,7 +9,7 @@ PAGES, OPERATIONS = "tests/conventions/test_page_rules.py::", "tests/conventions
 HOOKS, CANARIES = "tests/providers/webhooks/test_webhook_delivery.py::", "tests/security/test_canaries.py::"
 VOTES = "tests/chat/test_votes_from_slack.py::"
 BUTTONS = "tests/providers/webhooks/test_slack_webhooks.py::"
-OUTBOUND, GUARD = "tests/security/test_outbound_rows.py::", "tests/providers/sdk/test_ssrf_guard.py::"
+OUTBOUND, GUARD = "tests/security/test_outbound_rows.py::", "tests/sdk/test_ssrf_guard.py::"
 SIGN_IN, TOKENS = "tests/accounts/sign_in/test_sign_in.py::", "tests/accounts/test_tokens.py::"
 STARTING, CROSSING = "tests/rollbacks/races/test_start_races.py::", "tests/rollbacks/races/test_user_action_races.py::"
 COUNTING, BREAK_GLASS = "tests/approvals/test_vote_counting.py::", "tests/approvals/test_break_glass.py::"
@@ -232,7 +232,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
             OUTBOUND + "test_row_39_unresolvable_host_is_checked_again_on_use",
             OUTBOUND + "test_row_39_host_with_any_private_ip_is_not_called",
             GUARD + "test_dns_rebinding_is_blocked_at_connect_time",
-            "tests/providers/sdk/test_http_client.py::test_tls_verifies_hostname_when_connecting_to_pinned_ip",
+            "tests/sdk/test_http_client.py::test_tls_verifies_hostname_when_connecting_to_pinned_ip",
         ),
     ),
     40: (
@@ -280,7 +280,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
     57: (
         "leaked secrets",
         (
-            "tests/providers/sdk/test_redaction.py::test_secret_is_redacted_in_every_encoding",
+            "tests/sdk/test_redaction.py::test_secret_is_redacted_in_every_encoding",
             CANARIES + "test_adapter_does_not_leak_valid_credentials",
             CANARIES + "test_adapter_does_not_leak_rejected_credentials",
             CANARIES + "test_full_rollback_leaks_no_credentials",

@@ -30,9 +30,9 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from rollback_portal.simulators import Simulators
+from tests.adapters.conftest import allow_loopback, attempt_context, connect, log
+from tests.adapters.contract.cast import ACTION_CASES, CHECK_CASES
 from tests.playbooks.conftest import api_client_for, browser_for
-from tests.providers.cast import ACTION_CASES, CHECK_CASES
-from tests.providers.conftest import allow_loopback, attempt_context, connect, log
 from tests.rollbacks.conftest import PLAYBOOK, Scenario, scenario
 
 __all__ = ["allow_loopback", "attempt_context", "connect", "log", "scenario"]

@@ -20,16 +20,16 @@ from rollback_portal.sdk.api_client import ApiClient, quote_path_segment
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import egress_policy
 from tests.accounts.conftest import ada, make_api_client, mallory, team
+from tests.adapters.conftest import allow_loopback, attempt_context, serve
+from tests.adapters.support.foreign import register
+from tests.adapters.support.raw import RawRequest, RawServer, respond_with, respond_with_bytes
+from tests.adapters.support.ssrf_guard import DISALLOWED_URLS
 from tests.conventions.sources import list_nodes, parse_modules
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.providers.conftest import allow_loopback, attempt_context, serve
-from tests.providers.foreign import register
-from tests.providers.raw import RawRequest, RawServer, respond_with, respond_with_bytes
-from tests.providers.support.ssrf_guard import DISALLOWED_URLS
 
 __all__ = ["ada", "allow_loopback", "attempt_context", "mallory", "serve", "team"]
 
-# One example of each form in row 38; tests/providers/sdk/test_ssrf_guard.py tests all forms against the guard.
+# One example of each form in row 38; tests/sdk/test_ssrf_guard.py tests all forms against the guard.
 UNSAFE_URLS = [
     "http://127.0.0.1/", "http://[::1]/", "http://0.0.0.0/", "http://169.254.169.254/latest/meta-data/",
     "http://[fd00:ec2::254]/", "http://100.64.0.1/", "http://10.0.0.1/", "http://172.16.0.1/", "http://192.168.1.1/",

@@ -35,6 +35,7 @@ from apps.status_pages.subscribers.email_texts import get_subscription_token
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import consume_events
+from tests.adapters.support.statuspage import get_page
 from tests.communications.support.paging_routes import pager
 from tests.communications.support.subscribing import (
     ADA,
@@ -50,7 +51,6 @@ from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.support.scope import create_member
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.statuspage import get_page
 
 __all__ = ["amy", "api_environment", "mail", "organisation", "pager"]
 

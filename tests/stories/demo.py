@@ -22,7 +22,7 @@ from rollback_portal.instance.readiness import STARTUP_BLOCKERS
 from rollback_portal.simulators import Simulators
 from tests.acceptance.instance import ROOT
 from tests.free_ports import find_free_port
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 START_TIMEOUT_SECONDS, STOP_TIMEOUT_SECONDS = 150.0, 30.0  # the machine may be busy
 

@@ -15,7 +15,7 @@ from apps.accounts.models import Organisation
 from apps.providers.connections.anchor_webhooks import deliver_anchors
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.anchors.writer import write_due_anchors
-from tests.providers.raw import RawRequest, RawServer
+from tests.adapters.support.raw import RawRequest, RawServer
 from tests.timeline import forging
 
 

@@ -13,9 +13,9 @@ from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory, TokenFactory
-from tests.providers.hosts.catalogue import HOSTS, Host
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
+from tests.adapters.hosts.catalogue import HOSTS, Host
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
 
 
 def make_random_changes(driver: HostDriver, rng: random.Random) -> Iterator[str]:

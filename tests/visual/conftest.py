@@ -21,7 +21,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from rollback_portal.instance.processes import build_parent_death_hook
 from tests.chromium import shared_browser
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_MS = 60_000  # the machine may be busy with other tests

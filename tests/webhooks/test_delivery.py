@@ -21,8 +21,8 @@ from apps.timeline.consumers import HANDLERS, consume_events
 from apps.webhooks import lifecycle, sending, worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from rollback_portal.sdk import http_client
+from tests.adapters.support.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes
 from tests.deployments.factories import EnvironmentFactory
-from tests.providers.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes
 from tests.webhooks.support.receiver import declare, deliver_webhooks, retry_now
 
 

@@ -9,9 +9,9 @@ import textwrap
 
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from tests.accounts.conftest import sign_in
+from tests.adapters.support.raw import respond_with
 from tests.conventions.sources import DOCS
 from tests.free_ports import find_free_port
-from tests.providers.raw import respond_with
 from tests.webhooks.support.receiver import ENDPOINTS, declare, deliver_webhooks
 
 

@@ -22,7 +22,7 @@ from apps.webhooks.payloads import EVENT_NAMES
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant
-from tests.providers.raw import respond_with, respond_with_bytes
+from tests.adapters.support.raw import respond_with, respond_with_bytes
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.webhooks.support.receiver import ENDPOINTS, URL_TOKEN, declare, deliver_webhooks
 

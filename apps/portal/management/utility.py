@@ -3,7 +3,7 @@
 from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 
-# These load nothing inside a transaction, so they start faster without the warm-up; tests/instance/test_warm_up.py
+# These load nothing inside a transaction, so they start faster without the warm-up; tests/portal/test_warm_up.py
 # checks those that write. New commands get the warm-up by default. `prepare` warms up only if there is data.
 SKIP_WARM_UP = frozenset(
     {"audit", "backup", "doctor", "examples", "faults", "freeze", "prepare", "setup-link", "token"}

@@ -38,7 +38,7 @@ from tests.accounts.sso_flow import (
 )
 from tests.accounts.support.single_sign_on import TOKEN, get_role_slugs, map_group
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, KEY_ID, Account, Provider
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 
 def test_sso_is_offered_only_when_configured(oidc_provider: Provider, settings: Any, db: None) -> None:

@@ -10,13 +10,13 @@ from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
 from apps.playbooks.shipped import load_built_in
+from tests.adapters.support.foreign import register
 from tests.editor_pages import EditorPage
 from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, open_page, read_content, read_draft
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.editor_forms import change_step
-from tests.providers.foreign import register
 
 TEXTS = [MINIMAL_PLAYBOOK, standardise_text(FULL_PLAYBOOK), *(playbook.text for playbook in load_built_in())]
 PLAYBOOK_URL = "/playbooks/portal-release-rollback"

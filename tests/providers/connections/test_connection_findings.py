@@ -10,7 +10,7 @@ from apps.providers.registry import get_provider, list_providers
 from rollback_portal.adapters.kubernetes.credentials import check_credentials
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
-from tests.providers.cast import CHECK_CASES, ONE_ACTION_PER_PROVIDER
+from tests.adapters.contract.cast import CHECK_CASES, ONE_ACTION_PER_PROVIDER
 
 pytestmark = pytest.mark.usefixtures("no_retry_backoff")
 

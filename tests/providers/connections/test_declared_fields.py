@@ -17,8 +17,8 @@ from apps.providers.views.forms import ConnectionForm, EditConnectionForm
 from rollback_portal.sdk.declarations import Field
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.support.foreign import ForeignProvider, register, running_vendor
 from tests.db_snapshots import shared_rows
-from tests.providers.foreign import ForeignProvider, register, running_vendor
 
 PRIVATE_KEY = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----"
 VALID_SETTINGS = {

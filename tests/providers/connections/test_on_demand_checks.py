@@ -12,9 +12,9 @@ from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.support.foreign import FakeVendor, running_vendor
 from tests.playbooks.conftest import api_client_for
 from tests.providers.factories import ConnectionFactory
-from tests.providers.foreign import FakeVendor, running_vendor
 
 RATE_CHECK = {"check": "loss_share", "parameters": {"window_minutes": 5, "below": 1}}
 RATE_FORM_DATA = {

@@ -27,10 +27,10 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.support.raw import respond_with
 from tests.conventions.sources import ROOT
 from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
-from tests.providers.raw import respond_with
 from tests.runners.records import create_enrolled_runner, set_last_seen
 
 migration = import_module("apps.providers.migrations.0007_credentials_destination")

@@ -20,11 +20,11 @@ from rollback_portal.sdk.contract import (
     Provider,
 )
 from rollback_portal.simulators import Simulators
-from tests.providers.conftest import Connect, Serve
+from tests.adapters.conftest import Connect, Serve
+from tests.adapters.support.raw import respond_with
 from tests.providers.factories import ConnectionFactory
-from tests.providers.raw import respond_with
 from tests.providers.support.webhook_delivery import post_webhook
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 SECRET = "a-secret-of-my-own"
 RECEIVERS = ("alertmanager", "grafana")

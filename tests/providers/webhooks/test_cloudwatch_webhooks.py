@@ -17,11 +17,11 @@ from rollback_portal.adapters.cloudwatch.webhooks import CloudWatchWebhookScheme
 from rollback_portal.sdk.shared import aws
 from rollback_portal.sdk.webhook_signatures import PayloadError
 from rollback_portal.simulators.shared.aws import CREDENTIALS
+from tests.adapters.conftest import Serve
+from tests.adapters.support.raw import RawServer, respond_with
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.alerts import create_rule
-from tests.providers.conftest import Serve
 from tests.providers.factories import ConnectionFactory
-from tests.providers.raw import RawServer, respond_with
 from tests.providers.support.webhook_delivery import post_webhook
 
 SECRET = "cloudwatch_test_secret"

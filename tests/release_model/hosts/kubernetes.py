@@ -1,4 +1,4 @@
-"""A Deployment on a fake API server. The real control plane in tests/providers/cluster has no controllable clock."""
+"""A Deployment on a fake API server. The real control plane in tests/adapters/cluster has no controllable clock."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from apps.providers.models import Connection
 from tests.providers.factories import ConnectionFactory
 from tests.release_model.hosts.base import Host, HostContext, Webhook
 from tests.release_model.journal import Build
-from tests.simulators import send_request
+from tests.simulators.fixtures import send_request
 
 PROJECT, WEBHOOK_SECRET = "prj_shop", "simulated-webhook-secret"
 

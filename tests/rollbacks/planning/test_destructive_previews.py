@@ -23,9 +23,9 @@ from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support.foreign import FakeVendor, ForeignProvider, running_vendor
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
-from tests.providers.foreign import FakeVendor, ForeignProvider, running_vendor
 from tests.rollbacks.conftest import Scenario
 
 RESTORE_PLAYBOOK = """

@@ -8,7 +8,7 @@ from apps.providers.connections.credentials import get_withheld_reason
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.progress.chart import build_chart
 from tests.accounts.factories import PersonFactory
-from tests.providers.raw import RawServer, respond_with
+from tests.adapters.support.raw import RawServer, respond_with
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.optional_steps import MESSAGE_FIRST_PLAYBOOK
 from tests.rollbacks.support.provider_faults import list_attempt_states

@@ -11,9 +11,9 @@ from apps.rollbacks.changes import Outcome
 from apps.rollbacks.engine import worker
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
-from tests.providers.simulators.accounts import LaunchDarkly
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK, FLAGS_ONLY
+from tests.simulators.accounts import LaunchDarkly
 
 FLAGS = ["new-share-links", "share-signing-v2"]
 REDEPLOY_PLAYBOOK = """

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from apps.releases.tracking import host_polling
-from tests.providers.simulators.accounts import Vercel, visit_site
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
+from tests.simulators.accounts import Vercel, visit_site
 
 PLAYBOOK_HEADER = """
 version: 1

@@ -18,11 +18,11 @@ from apps.rollbacks.models import Attempt, Rollback
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.adapters.hosts.catalogue import HOSTS, Host
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
 from tests.deployments.factories import DeploymentFactory
 from tests.playbooks.factories import RevisionFactory
-from tests.providers.hosts.catalogue import HOSTS, Host
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
 from tests.rollbacks.fleet import MAX_ROUNDS
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
 from tests.rollbacks.time_travel import fast_forward

@@ -19,12 +19,12 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.adapters.support import databases
+from tests.adapters.support.databases import count_lost_orders, reset_orders, scratch_database
+from tests.adapters.support.relay import COMMIT, Relay
 from tests.html import compact_html
 from tests.playbooks.conftest import browser_for
-from tests.providers import databases
-from tests.providers.databases import count_lost_orders, reset_orders, scratch_database
 from tests.providers.factories import ConnectionFactory, redirect_connection
-from tests.providers.relay import COMMIT, Relay
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.scripts_and_commands import (

@@ -17,11 +17,11 @@ from apps.rollbacks.models import Rollback
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.accounts.factories import PersonFactory
+from tests.adapters.hosts.catalogue import HOSTS
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
 from tests.db_triggers import constraints_disabled
 from tests.playbooks.factories import RevisionFactory
-from tests.providers.hosts.catalogue import HOSTS
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
 from tests.rollbacks.fleet import MAX_ROUNDS
 from tests.rollbacks.time_travel import backdate_rows, backdate_run
 

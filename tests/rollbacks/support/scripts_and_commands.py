@@ -13,10 +13,10 @@ from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from tests.providers import databases
-from tests.providers.databases import get_password, get_user, reset_orders, scratch_database
+from tests.adapters.support import databases
+from tests.adapters.support.databases import get_password, get_user, reset_orders, scratch_database
+from tests.adapters.support.relay import Relay
 from tests.providers.factories import ConnectionFactory
-from tests.providers.relay import Relay
 from tests.rollbacks.conftest import Scenario
 
 DATABASE_NAME = f"scripts_of_runs_{os.getpid()}"

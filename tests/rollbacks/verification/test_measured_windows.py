@@ -15,7 +15,7 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification.measured_window import examine_since, get_first_reading_at
 from apps.rollbacks.verification.provider_checks import to_verification
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
-from tests.providers.foreign import LOSS_SHARE, FakeVendor, running_vendor
+from tests.adapters.support.foreign import LOSS_SHARE, FakeVendor, running_vendor
 
 
 @pytest.fixture

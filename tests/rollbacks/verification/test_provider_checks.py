@@ -15,9 +15,9 @@ from apps.rollbacks.interventions import diagnosis, options
 from apps.rollbacks.models import LogLine, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import provider_checks
+from tests.adapters.support.foreign import FakeVendor, running_vendor
 from tests.playbooks.conftest import browser_for
 from tests.providers.factories import ConnectionFactory
-from tests.providers.foreign import FakeVendor, running_vendor
 
 METRIC_CHECK_PLAYBOOK = """
 version: 1

@@ -9,9 +9,9 @@ from apps.rollbacks.engine import loop
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import PersonFactory
-from tests.providers.hosts.catalogue import HOSTS
-from tests.providers.hosts.driver import HostDriver
-from tests.providers.hosts.environments import create_hosted_environment
+from tests.adapters.hosts.catalogue import HOSTS
+from tests.adapters.hosts.driver import HostDriver
+from tests.adapters.hosts.environments import create_hosted_environment
 from tests.rollbacks.fleet import MAX_ROUNDS
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
 from tests.rollbacks.time_travel import fast_forward

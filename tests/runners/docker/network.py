@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.adapters.support.relay import write_certificate
 from tests.compose.engine import run_daemon
 from tests.compose.shell import run
 from tests.descriptors import wait_until_readable
 from tests.instance.watching import eventually
-from tests.providers.relay import write_certificate
 from tests.runners.docker.host import listen_in_namespace
 
 GATEWAY_IP, HOST_IP = "192.0.2.1", "192.0.2.2"  # exist only in the two namespaces

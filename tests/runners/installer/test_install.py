@@ -13,7 +13,7 @@ from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner import command_line
 from rollback_portal.runner.installer import commands
 from rollback_portal.runner.installer.host import InstallError
-from tests.providers.relay import write_certificate
+from tests.adapters.support.relay import write_certificate
 from tests.runners.fake_portal import FakePortal
 from tests.runners.installer.fake_host import FakeHost
 from tests.runners.support.private_site import serve_site

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from dataclasses import dataclass
 
-from tests.providers.raw import RawRequest, RawServer, respond_with
+from tests.adapters.support.raw import RawRequest, RawServer, respond_with
 
 
 class Host:

@@ -13,7 +13,7 @@ from apps.timeline.consumers import consume_events
 from apps.webhooks import worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from apps.webhooks.openapi import add_webhooks
-from tests.providers.raw import RawServer
+from tests.adapters.support.raw import RawServer
 
 ENDPOINTS = "/api/v1/webhook-endpoints"
 URL_TOKEN = "canary-url-token"

@@ -1,0 +1,63 @@
+"""Rolling a workload back to a retained revision with Kubernetes' real controllers."""
+
+from __future__ import annotations
+
+import pytest
+
+from rollback_portal.sdk.contract import ActionCall, ObservedState, OutcomeKind
+from rollback_portal.sdk.next_actions import Effect, NextAction
+from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
+from tests.adapters.cluster.next_deployment import assert_next_apply_succeeds
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+def test_workload_rolls_back_and_forward(shop: Shop, kind: str) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE, kind=kind)
+    assert shop.provider.live(shop.access).reference == "2"
+    rollback = shop.plan_call("rollback", deployment="1")
+    before = shop.provider.observe(shop.access, rollback)
+    assert before.state is ObservedState.OTHER
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert shop.get_image() == GOOD_IMAGE
+    assert (
+        shop.wait_for_verification(rollback).message
+        == f"All 2 pods of {kind.lower()}/web are ready on revision 1 ({GOOD_IMAGE})."
+    )
+    assert shop.provider.observe(shop.access, rollback).state is ObservedState.DESIRED
+    assert shop.provider.live(shop.access).reference == "1", "a renumbered revision is still the same release"
+    roll_forward = shop.provider.inverse_of(rollback, before)
+    assert roll_forward
+    assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED
+    shop.wait_for_verification(roll_forward)
+    assert shop.get_image() == BAD_IMAGE
+    assert shop.provider.live(shop.access).reference == "2"
+    assert_next_apply_succeeds(shop, kind)
+
+
+def test_next_actions_have_the_declared_effects(shop: Shop) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
+    call = shop.plan_call("rollback", deployment="1")
+    effects = {entry.action: entry.effect for entry in shop.provider.resolve_parameters(shop.access, call).next_actions}
+    assert effects[NextAction.GIT_DEPLOY] is Effect.NOT_APPLICABLE
+    shop.apply(call)
+
+    shop.kubectl("scale", "deployment/web", "--replicas=3")
+    assert (effects[NextAction.SCALE_UP], shop.get_image()) == (Effect.KEEPS, GOOD_IMAGE)
+    shop.kubectl("create", "secret", "generic", "web", "--from-literal=API_KEY=rotated")
+    shop.kubectl("rollout", "restart", "deployment/web")
+    assert (effects[NextAction.SECRET_CHANGE], shop.get_image()) == (Effect.KEEPS, GOOD_IMAGE)
+    assert effects[NextAction.CLI_DEPLOY] is Effect.REPLACES
+    assert_next_apply_succeeds(shop, replicas=3)
+
+
+def test_time_limits_follow_the_deployment(shop: Shop) -> None:
+    shop.deploy(GOOD_IMAGE)
+    patch = '{"spec": {"replicas": 3, "minReadySeconds": 100, "progressDeadlineSeconds": 900}}'
+    shop.kubectl("patch", "deployment/web", "--patch", patch)
+    for call in (
+        ActionCall("rollback", {"deployment": "1"}),
+        ActionCall("restart", {}),
+        ActionCall("resume_rollout", {}),
+    ):
+        resolved = shop.provider.resolve_parameters(shop.access, call)
+        assert (resolved.rollout_seconds, resolved.progress_deadline_seconds) == (300, 900), call.action

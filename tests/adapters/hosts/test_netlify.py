@@ -1,0 +1,78 @@
+"""Netlify adapter: the lock, builds that race with a rollback, and deploys that are not rollback targets."""
+
+import pytest
+
+from rollback_portal.adapters.netlify.provider import Netlify, validate_site_id
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, ObservedState, OutcomeKind
+from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.shared.hosts import GOOD_VERSION
+from tests.adapters.conftest import Connect
+
+NETLIFY = Netlify()
+
+
+@pytest.fixture
+def access(connect: Connect) -> ConnectionConfig:
+    return connect("netlify")
+
+
+def build_call(simulators: Simulators, action: str, version: str) -> ActionCall:
+    return ActionCall(action, {"deployment": simulators.run_action("netlify", "report")["references"][version]})
+
+
+def test_rollback_locks_and_roll_forward_unlocks(
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    NETLIFY.apply(access, build_call(simulators, "rollback", GOOD_VERSION), attempt_context)
+    assert simulators.run_action("netlify", "push", version="v1.2.1")["serving"] == {GOOD_VERSION: 100}
+    assert NETLIFY.deployments(access).deployments[0].served_production is False
+
+    NETLIFY.apply(access, build_call(simulators, "promote", "v1.2.1"), attempt_context)
+    assert simulators.run_action("netlify", "push", version="v1.2.2")["serving"] == {"v1.2.2": 100}
+    assert [effect["kind"] for effect in simulators.effects("netlify")] == ["restore", "lock", "restore", "unlock"]
+
+
+def test_build_that_finishes_between_restore_and_lock_does_not_stay_live(
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    call = build_call(simulators, "rollback", GOOD_VERSION)
+    simulators.run_action("netlify", "finish_build_after_restore", version="v1.2.1")
+    assert NETLIFY.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    report = simulators.run_action("netlify", "report")
+    assert "v1.2.1" in report["references"]
+    assert (report["serving"], report["held"]) == ({GOOD_VERSION: 100}, True)
+
+
+def test_published_but_unlocked_target_is_only_locked(
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
+) -> None:
+    call = build_call(simulators, "rollback", GOOD_VERSION)
+    simulators.run_action("netlify", "switch", version=GOOD_VERSION)
+    assert NETLIFY.observe(access, call).state is ObservedState.OTHER
+    NETLIFY.apply(access, call, attempt_context)
+    assert [effect["kind"] for effect in simulators.effects("netlify")] == ["lock"]
+    assert NETLIFY.observe(access, call).state is ObservedState.DESIRED
+
+
+@pytest.mark.parametrize("deploy", [{"context": "deploy-preview"}, {"state": "error"}, {"state": "building"}])
+def test_only_successful_production_deploys_are_targets(
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext, deploy: dict[str, str]
+) -> None:
+    simulators.run_action("netlify", "add_deploy", version="v2.0.0", **deploy)
+    call = build_call(simulators, "promote", "v2.0.0")
+    assert NETLIFY.resolve_parameters(access, call).refusals
+    assert NETLIFY.apply(access, call, attempt_context).kind is OutcomeKind.REJECTED
+    assert simulators.journal("netlify") == []
+
+
+def test_running_build_is_reported_before_approval(access: ConnectionConfig, simulators: Simulators) -> None:
+    call = build_call(simulators, "promote", GOOD_VERSION)
+    assert "warning" not in dict(NETLIFY.resolve_parameters(access, call).notes)
+    simulators.run_action("netlify", "add_deploy", version="v2.0.0", state="building")
+    assert "warning" in dict(NETLIFY.resolve_parameters(access, call).notes)
+    assert "build" in {finding.code for finding in NETLIFY.check_connection(access)}
+
+
+def test_domain_is_not_a_valid_site_id() -> None:
+    with pytest.raises(ValueError, match="project ID"):
+        validate_site_id("shop.netlify.app")
