@@ -5,15 +5,15 @@
 ARG PYTHON=python:3.11-slim
 
 FROM ${PYTHON} AS packages
-COPY requirements.lock /tmp/requirements.lock
+COPY locks/requirements.lock /tmp/requirements.lock
 RUN python -m venv --without-pip /opt/venv \
     && python -m pip --python /opt/venv install --no-cache-dir --require-hashes --no-deps -r /tmp/requirements.lock
 
-# Backup and restore need the Postgres 18 client, and Debian's is older. Install the build pinned in programs.lock.
+# Backup and restore need the Postgres 18 client, and Debian's is older. Install the build pinned in locks/programs.lock.
 FROM packages AS client
 WORKDIR /srv/portal
 COPY . .
-RUN /opt/venv/bin/python -m rollback_portal.instance.conda_forge programs.lock /tmp/programs /opt/postgres \
+RUN /opt/venv/bin/python -m rollback_portal.instance.conda_forge locks/programs.lock /tmp/programs /opt/postgres \
     && mkdir --parents /opt/postgres/bin /opt/postgres/lib \
     && cd /tmp/programs \
     && cp bin/pg_dump bin/pg_restore bin/psql /opt/postgres/bin \

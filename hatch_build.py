@@ -14,4 +14,6 @@ class LockedDependenciesHook(MetadataHookInterface):
 
     def update(self, metadata: dict[str, Any]) -> None:
         """Set `dependencies` from requirements.lock."""
-        metadata["dependencies"] = PINNED_REQUIREMENT_RE.findall((Path(self.root) / "requirements.lock").read_text())
+        metadata["dependencies"] = PINNED_REQUIREMENT_RE.findall(
+            (Path(self.root) / "locks/requirements.lock").read_text()
+        )

@@ -12,7 +12,9 @@ from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.instance.terminal import LauncherError, timed_step
 
-RUNTIME_LOCK, DEVELOPMENT_LOCK, CLUSTER_LOCK = (ROOT / f"programs{suffix}.lock" for suffix in ("", "-dev", "-cluster"))
+RUNTIME_LOCK = ROOT / "locks/programs.lock"
+DEVELOPMENT_LOCK = ROOT / "locks/programs-dev.lock"
+CLUSTER_LOCK = ROOT / "locks/programs-cluster.lock"
 # Run as a subprocess, because its imports are needed only once.
 INSTALL_COMMAND = (sys.executable, "-m", "rollback_portal.instance.conda_forge")
 

@@ -15,6 +15,7 @@ from importlib.util import cache_from_source
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+LOCKS_DIR = ROOT / "locks"
 VENV_DIR = ROOT / ".venv"
 INSTALLED_FILE = VENV_DIR / "installed.json"  # digests of the installed lock files
 IN_PROGRESS_MARKER = VENV_DIR / "unfinished"  # a killed pip may leave a partial package
@@ -113,7 +114,7 @@ def is_satisfied(lock: str) -> bool:
 
 
 def _hash_lock_file(lock: str) -> str:
-    return hashlib.sha256((ROOT / lock).read_bytes()).hexdigest()
+    return hashlib.sha256((LOCKS_DIR / lock).read_bytes()).hexdigest()
 
 
 def _record_installed(lock: str) -> None:
@@ -183,7 +184,7 @@ def _run_pip(requirements_file: str, lock_fd: int) -> None:
     pip inherits `lock_fd`, so that concurrent installs stay locked out until it exits.
     """
     python = str(VENV_DIR / "bin" / "python")
-    command = [python, *PIP_ARGUMENTS, "--progress-bar", "off", "-r", str(ROOT / requirements_file)]
+    command = [python, *PIP_ARGUMENTS, "--progress-bar", "off", "-r", str(LOCKS_DIR / requirements_file)]
     log_path = VENV_DIR / "install.log"
     started_at = time.monotonic()
     progress = Progress(_count_locked_packages(requirements_file))
@@ -208,7 +209,7 @@ def _run_pip(requirements_file: str, lock_fd: int) -> None:
 
 
 def _count_locked_packages(lock: str) -> int:
-    return len(re.findall(r"^[\w.-]+==", (ROOT / lock).read_text(), re.MULTILINE))
+    return len(re.findall(r"^[\w.-]+==", (LOCKS_DIR / lock).read_text(), re.MULTILINE))
 
 
 def _count_installed_packages() -> int:

@@ -54,7 +54,7 @@ def list_outdated_binaries() -> Iterator[str]:
         with tempfile.TemporaryDirectory() as folder:
             new_lock = Path(folder, name)
             _run_module("rollback_portal.instance.conda_forge", str(new_lock))
-            locked, latest = (_read_versions(lock) for lock in (ROOT / name, new_lock))
+            locked, latest = (_read_versions(lock) for lock in (ROOT / "locks" / name, new_lock))
         for program, version in latest.items():
             if locked.get(program) != version:
                 yield f"{program:<30} {locked.get(program, '-'):<18} {version}"

@@ -12,7 +12,7 @@ from typing import Any
 
 from tests.conventions.sources import list_nodes, parse_modules
 
-EXCLUDED_PACKAGES = {"simulator", "simulation", "management", "demo", "instance", "gallery"}
+EXCLUDED_PACKAGES = {"simulators", "management", "demo", "instance", "gallery"}
 SEARCH_METHODS = {"search", "finditer", "findall", "sub", "subn", "split"}
 # Parameter names for input written by people or other systems, in functions that only return a result. A playbook's
 # `content` goes through the parser, which is included.

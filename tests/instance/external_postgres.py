@@ -23,7 +23,7 @@ from rollback_portal.instance.databases import postgres
 from tests import template
 from tests.faults.servers import Server
 
-LOCK_FILE = ROOT / "programs-postgres16.lock"
+LOCK_FILE = ROOT / "locks/programs-postgres16.lock"
 PASSWORDS = {"DATABASE_PASSWORD": "unused", "DATABASE_OWNER_PASSWORD": "unused"}  # trust auth on a private socket
 
 

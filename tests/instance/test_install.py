@@ -26,8 +26,7 @@ def clone(tmp_path: Path) -> Path:
     shutil.copytree(ROOT / "bin", folder / "bin")
     for name in ("start.sh", "install.py"):
         shutil.copy(ROOT / "rollback_portal" / "instance" / name, folder / "rollback_portal" / "instance")
-    for name in (install.RUNTIME_LOCK, install.DEVELOPMENT_LOCK):
-        shutil.copy(ROOT / name, folder)
+    shutil.copytree(install.LOCKS_DIR, folder / "locks")
     return folder
 
 
@@ -125,7 +124,7 @@ def test_installed_environment_is_tracked_by_lock_file(monkeypatch: pytest.Monke
 
 def test_development_lock_includes_runtime_lock() -> None:
     runtime, development = (
-        dict(PINNED_REQUIREMENT_RE.findall((ROOT / name).read_text()))
+        dict(PINNED_REQUIREMENT_RE.findall((install.LOCKS_DIR / name).read_text()))
         for name in (install.RUNTIME_LOCK, install.DEVELOPMENT_LOCK)
     )
     assert runtime.items() <= development.items()

@@ -54,7 +54,7 @@ def test_servers_match_lock_file_and_are_downloaded_once(empty_prefix: Path) -> 
 
 def test_hash_mismatch_is_rejected(lock_file: Path, empty_prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # Copy the real lock file with every SHA-256 hash replaced by zeros.
-    lock_file.write_text(re.sub(r"\w{64}", "0" * 64, binaries.ROOT.joinpath(lock_file.name).read_text()))
+    lock_file.write_text(re.sub(r"\w{64}", "0" * 64, binaries.ROOT.joinpath("locks", lock_file.name).read_text()))
     monkeypatch.setenv("RATTLER_CACHE_DIR", str(empty_prefix / "cache"))
     with pytest.raises(
         LauncherError, match=r"could not download .* from conda-forge\. Nothing was started\."

@@ -90,7 +90,9 @@ def test_command_needs_no_installation_and_caches_bytecode(site_packages: Path, 
 def test_wheel_requires_locked_versions(site_packages: Path) -> None:
     metadata = (site_packages / f"rollback_portal-{VERSION}.dist-info" / "METADATA").read_text()
     requirements = {entry.partition(";")[0] for entry in Parser().parsestr(metadata).get_all("Requires-Dist", [])}
-    assert requirements == set(re.findall(r"^[\w.-]+==[^\s;]+", (ROOT / "requirements.lock").read_text(), re.MULTILINE))
+    assert requirements == set(
+        re.findall(r"^[\w.-]+==[^\s;]+", (ROOT / "locks/requirements.lock").read_text(), re.MULTILINE)
+    )
 
 
 def test_installed_package_reports_version_and_uses_user_data_directory(site_packages: Path, tmp_path: Path) -> None:

@@ -28,8 +28,8 @@ SCHEMA_INPUT_PATTERNS = (
     "tests/template.py",
     "apps/portal/database/schema_baseline.py.*",
     "rollback_portal/instance/databases/postgres.py",
-    "programs.lock",
-    "requirements.lock",
+    "locks/programs.lock",
+    "locks/requirements.lock",
 )
 MIGRATE_COMMAND = (children.PYTHON, "-m", "tests.template")
 

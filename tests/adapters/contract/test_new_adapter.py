@@ -19,7 +19,7 @@ WITHOUT_SIMULATOR |= {"oci_registry", "aws_ecr"}  # tested in tests/images, with
 @pytest.mark.parametrize("slug", [slug for slug in registry.BUILT_IN_PROVIDERS if slug not in WITHOUT_SIMULATOR])
 def test_adapter_has_simulator_and_contract_cases(slug: str) -> None:
     provider = registry.get_provider(slug)
-    assert slug in SIMULATORS, f"Add a simulator to rollback_portal/adapters/{slug}."
+    assert slug in SIMULATORS, f"Add a simulator named {slug} to rollback_portal/simulators/providers."
     # DRAIN_RELEASE sends no request, and is tested in tests/adapters/hosts.
     missing_actions = {action.name for action in provider.actions if action.name != DRAIN_RELEASE.name} - {
         case.call.action for case in ACTION_CASES if case.slug == slug

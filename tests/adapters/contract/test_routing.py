@@ -98,7 +98,6 @@ def test_adapters_never_build_a_config_or_request_without_the_runner() -> None:
     constructions = [
         (path.name, any(keyword.arg in ("runner", "route") for keyword in node.keywords))
         for path in paths
-        if "simulator" not in path.parts
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call)
         and ast.unparse(node.func).rpartition(".")[2] in ("ConnectionConfig", "Request", "TokenRequest")
