@@ -1,4 +1,4 @@
-"""Connections to providers, the built-in adapters and their simulators. The contract is `rollback_portal.sdk`."""
+"""Connections to providers, and runners. The adapters are in `rollback_portal.adapters`."""
 
 from apps.providers import compat
 
