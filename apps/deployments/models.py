@@ -14,6 +14,7 @@ from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.approvals.rules.matching import is_production
 from apps.deployments.configuration_models import DeploymentConfigurationFields
 from apps.deployments.former_names import OrFormer
+from apps.deployments.freeze_models import Freeze as Freeze
 from apps.deployments.history_models import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.image_models import DeploymentImageFields
 from apps.deployments.monitoring import DEFAULT_ERROR_THRESHOLD_PERCENT, Monitoring

@@ -9,7 +9,7 @@ from typing import Any
 
 from rollback_portal.sdk.command_lines import CommandLine
 from rollback_portal.sdk.compat import keep_old_names
-from rollback_portal.sdk.timestamps import parse_timestamp  # also a released name of this module
+from rollback_portal.sdk.timestamps import parse_timestamp as parse_timestamp  # also a released name of this module
 
 
 @dataclass(frozen=True)
