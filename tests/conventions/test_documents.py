@@ -18,7 +18,6 @@ from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
 from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
 from rollback_portal.client.command_line import COMMANDS as REMOTE_COMMANDS
 from rollback_portal.environment import DEPRECATED_NAMES
-from tests.conventions import tables
 from tests.conventions.sources import (
     DOCUMENTS,
     ROOT,
@@ -32,6 +31,8 @@ from tests.conventions.sources import (
     read_document,
     read_playbook_reference,
 )
+from tests.conventions.tables.markdown import GeneratedTable
+from tests.conventions.tables.registry import GENERATED_TABLES
 
 ENV_VAR_RE = re.compile(r"[A-Z][A-Z0-9_]{2,}")
 CODE_REFERENCE_RE = re.compile(
@@ -186,10 +187,9 @@ def test_every_provider_and_action_is_documented() -> None:
     assert undocumented == []
 
 
-@pytest.mark.parametrize(("name", "mark", "table"), tables.GENERATED_TABLES)
-def test_generated_tables_are_up_to_date(name: str, mark: str, table: object) -> None:
-    assert callable(table)
-    assert tables.extract_table(read_document(name), mark) == table(), "Run: python -m tests.conventions.tables"
+@pytest.mark.parametrize("table", GENERATED_TABLES, ids=lambda table: f"{table.document}:{table.marker}")
+def test_generated_tables_are_up_to_date(table: GeneratedTable) -> None:
+    assert table.read() == table.build(), "Run: python -m tests.conventions.tables"
 
 
 # --- architecture/run-lifecycle.md -----------------------------------------------------------------------------------
