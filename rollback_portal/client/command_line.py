@@ -47,10 +47,10 @@ EXIT_CODES_HELP = """exit codes:
   2  missing or invalid arguments, PORTAL_URL or PORTAL_TOKEN; nothing was changed
   3  the portal rejected the request
   4  the portal is unavailable
-  6  the release failed verification
+  6  the release failed verification, or has since been rolled back, marked as bad or named as an incident's cause
   7  verification was inconclusive, or readiness is unknown
   8  verification is pending, or the wait timed out
-  9  the environment is at risk"""
+  9  the environment is at risk: a rollback may fail, but is not known to"""
 
 
 @dataclass(frozen=True)
@@ -219,7 +219,7 @@ def _add_correction_arguments(declare: ArgumentParser, resolve: ArgumentParser, 
         "--anyway", action="store_true", help="resolve even if a threshold is exceeded or an alert is firing"
     )
     edit.add_argument("incident", metavar="INC-12", help="incident to correct")
-    edit.add_argument("--title")
+    edit.add_argument("--title", help="new title")
     time_help = "such as 14:30, '2026-08-18 14:30' (local time) or '18 Aug 2026 2:30pm AEST'"
     for parser in (declare, edit):
         parser.add_argument("--started-at", type=parse_time, metavar="TIME", help=f"start time, {time_help}")
@@ -250,7 +250,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser) ->
     propose.add_argument(
         "--target",
         metavar="VERSION",
-        help="target version, commit or reference (default: the latest healthy release before the incident)",
+        help="target version, commit or reference (default: the latest eligible release before the incident)",
     )
     propose.add_argument(
         "--input", metavar="NAME=VALUE", action="append", default=[], help="playbook input (repeatable)"
@@ -291,7 +291,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser) ->
 
 def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verify: ArgumentParser) -> None:
     for parser in (gate, register, verify):
-        parser.add_argument("version")
+        parser.add_argument("version", help="version of the release")
         parser.add_argument("--commit", metavar="SHA", help="commit the version was built from")
     register.add_argument("--reference", metavar="ID", help="deployment ID at the hosting provider, if you know it")
     register.add_argument(
@@ -306,8 +306,8 @@ def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verif
         outage_policy.add_argument(parser)
         parser.add_argument("--image-digest", metavar="DIGEST", help="digest of the container image, such as sha256:…")
     register.add_argument("--good", action="store_true", help="mark the deployment as known good")
-    register.add_argument("--author")
-    register.add_argument("--summary")
+    register.add_argument("--author", help="who made the release")
+    register.add_argument("--summary", help="what the release changes")
     register.add_argument(
         "--flag", action="append", default=[], help="feature flag shipped with this deployment (repeatable)"
     )

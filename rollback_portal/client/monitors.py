@@ -10,10 +10,14 @@ from rollback_portal.distribution import format_command
 
 
 def add_arguments(parser: ArgumentParser) -> None:
-    parser.add_argument("--playbook", metavar="SLUG", default="instant-rollback", help="default: %(default)s")
+    parser.add_argument(
+        "--playbook", metavar="SLUG", default="instant-rollback", help="playbook (default: %(default)s)"
+    )
     parser.add_argument("--severity", metavar="P1", default="P1", help="incident severity (default: %(default)s)")
     parser.add_argument("--days", type=int, default=7, help="duration of the pre-approval (default: %(default)s)")
-    parser.add_argument("--every-minutes", type=int, default=60, help="minimum interval (default: %(default)s)")
+    parser.add_argument(
+        "--every-minutes", type=int, default=60, help="minimum interval between starts (default: %(default)s)"
+    )
 
 
 def create(portal: PortalClient, args: Namespace) -> Any:

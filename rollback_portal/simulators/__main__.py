@@ -15,7 +15,7 @@ def main(arguments: list[str] | None = None) -> int:
     """Serve the simulators or print their initial state. Return the exit code."""
     parser = argparse.ArgumentParser(prog="simulators", description="Run local simulators for all providers.")
     parser.add_argument("--port", type=int, default=0, help="port to listen on (0 picks a free port)")
-    parser.add_argument("--host", default="127.0.0.1")
+    parser.add_argument("--host", default="127.0.0.1", help="address to bind to (default: %(default)s)")
     parser.add_argument(
         "--data-dir", type=Path, default=None, help="directory for state and journal (default: in memory)"
     )

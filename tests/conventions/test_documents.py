@@ -147,15 +147,6 @@ def get_project_commands() -> set[str]:
     return commands | {"simulators"}
 
 
-def test_command_reference_lists_exactly_the_project_commands() -> None:
-    # The first cell is `rollback-portal NAME …`.
-    documented = {
-        cells[0].strip("`").split()[1]
-        for cells in parse_table_rows(get_section(read_document("reference/commands.md"), "Management commands"))
-    }
-    assert documented == get_project_commands() - {"reseal"}  # deprecated
-
-
 @pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
 def test_referenced_commands_exist(path: Path) -> None:
     referenced = set(

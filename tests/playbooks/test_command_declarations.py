@@ -1,11 +1,10 @@
-"""The actions' command lines are valid, documented, and printed for the connected provider."""
+"""The actions' command lines are valid, and are printed for the connected provider."""
 
 from __future__ import annotations
 
 import json
 import re
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -13,7 +12,7 @@ from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.playbooks.commands.invocations import split_invocations
-from apps.playbooks.commands.matching import Declaration, iter_matches, list_declarations
+from apps.playbooks.commands.matching import iter_matches, list_declarations
 from apps.playbooks.commands.offers import find_offers
 from apps.playbooks.commands.requested import is_offer_key
 from apps.playbooks.documents.import_document import import_document
@@ -22,7 +21,6 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.printing.fallbacks import (
     PrintedConnection,
-    format_command,
     format_fallbacks,
     load_connections,
     select_connections,
@@ -31,8 +29,8 @@ from apps.playbooks.printing.runbook import to_markdown
 from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
 from rollback_portal.distribution import ROOT
 from rollback_portal.sdk import CommandLine
-from rollback_portal.sdk.command_lines import FIELD_RE
 from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.conventions.tables.recognised_commands import format_example
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.factories import RevisionFactory
@@ -40,35 +38,6 @@ from tests.providers.factories import ConnectionFactory
 
 DECLARATIONS = list_declarations(map(get_provider, BUILT_IN_PROVIDERS))
 REVISION_URL = "/playbooks/portal-release-rollback/revisions/1"
-
-
-def format_table() -> str:
-    """Return the table of recognised commands in the reference."""
-    rows: dict[tuple[str, str], dict[str, None]] = {}
-    for declaration in DECLARATIONS:
-        words = [
-            argument.names[0] if argument.names else argument.pattern.partition("|")[0]
-            for argument in declaration.command.pipeline[0]
-            if not argument.is_optional and (argument.names or not argument.fields)
-        ]
-        scripts = declaration.command.only.get("script", "").split("|")
-        line = format_example(declaration)
-        offered = next(iter_matches(split_invocations([line])[0])).declaration
-        if offered.use == declaration.use:
-            commands = [f"`{' '.join([*words, 'run', script] if script else words)}`" for script in scripts]
-            rows.setdefault((declaration.provider.name, declaration.use), {}).update(dict.fromkeys(commands))
-    lines = [f"| {provider} | {', '.join(commands)} | `{use}` |" for (provider, use), commands in sorted(rows.items())]
-    return "\n".join(["| Provider | Command | Action |", "|---|---|---|", *lines])
-
-
-def format_example(declaration: Declaration) -> str:
-    """Print a declaration with a value for each of its fields."""
-    command = declaration.command
-    values = dict.fromkeys(FIELD_RE.findall(command.template), "shop") | {"inputs": {"reason": "two words"}}
-    values |= {name: globs.partition("|")[0].replace("*", "x").lstrip("x") for name, globs in command.only.items()}
-    if command.runs_script:
-        values["script"] = command.only["script"].partition("|")[0].strip("*").replace("*", ":")
-    return format_command(command, values)
 
 
 def print_step(provider: str, use: str = "hosting.rollback", parameters: dict | None = None, **settings: str) -> str:
@@ -88,10 +57,6 @@ def test_every_printed_command_matches_its_own_declaration() -> None:
         preparation = "git checkout v1\n" if declaration.command.also_restarts else ""
         assert find_offers(f"```bash\n{preparation}{line}\n```"), line
         assert is_offer_key(declaration.use)
-
-
-def test_reference_lists_every_recognised_command() -> None:
-    assert format_table() in (Path(__file__).parents[2] / "docs/reference/recognised-commands.md").read_text()
 
 
 def test_command_lines_do_not_affect_an_actions_identity() -> None:

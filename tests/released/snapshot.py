@@ -51,16 +51,16 @@ def _standalone_parsers() -> dict[str, argparse.ArgumentParser]:
     from rollback_portal.simulators.__main__ import main as simulators_main
 
     return {
-        "bin/demo": _capture_parser(lambda: options.parse("demo", [])),
-        "bin/up": _capture_parser(lambda: options.parse("up", [])),
-        "bin/portal": _capture_parser(lambda: command_line.main([])),
-        "bin/portal simulators": _capture_parser(lambda: simulators_main([])),
-        "bin/verify-record": _capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-record"))["main"]),
-        "bin/verify-audit-log": _capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-audit-log"))["main"]),
+        "bin/demo": capture_parser(lambda: options.parse("demo", [])),
+        "bin/up": capture_parser(lambda: options.parse("up", [])),
+        "bin/portal": capture_parser(lambda: command_line.main([])),
+        "bin/portal simulators": capture_parser(lambda: simulators_main([])),
+        "bin/verify-record": capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-record"))["main"]),
+        "bin/verify-audit-log": capture_parser(runpy.run_path(str(ROOT / "bin" / "verify-audit-log"))["main"]),
     }
 
 
-def _capture_parser(entry_point: Callable[[], object]) -> argparse.ArgumentParser:
+def capture_parser(entry_point: Callable[[], object]) -> argparse.ArgumentParser:
     """Run an entry point until it parses its arguments, and return its parser."""
     with mock.patch.object(argparse.ArgumentParser, "parse_args", autospec=True, side_effect=SystemExit) as parse_args:
         try:

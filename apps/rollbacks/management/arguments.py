@@ -26,9 +26,9 @@ def add_freeze_arguments(parser: CommandParser) -> None:
     parser.add_argument("--environment", metavar="NAME", help="limit to this environment (requires --service)")
     parser.add_argument("--all", action="store_true", help="apply to all organisations in this installation")
     parser.add_argument(
-        "--stops", choices=FREEZE_TARGETS, default="rollbacks", help="rollbacks (default) or deployments"
+        "--stops", choices=FREEZE_TARGETS, default="rollbacks", help="what is frozen (default: rollbacks)"
     )
-    parser.add_argument("--reason", required=True)
+    parser.add_argument("--reason", required=True, help="recorded in the audit log")
 
 
 def get_person_by_email(email: str, organisation_slug: str | None) -> Person:

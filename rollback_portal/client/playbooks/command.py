@@ -18,7 +18,7 @@ SUBCOMMANDS = {
 }
 EXIT_CODES_HELP = """exit codes:
   0  success, including a revision that is awaiting review
-  1  check found errors (or warnings, with --strict), or diff found changes
+  1  the check found errors (or warnings, with --strict), or the diff found changes
   2  missing or invalid arguments, PORTAL_URL or PORTAL_TOKEN, or no playbook files
   3  the portal rejected the request, or diff or push found invalid files
   4  the portal is unavailable

@@ -41,7 +41,7 @@ def parse(mode: str, arguments: list[str]) -> Options:
     default_dir = demo_dir if mode == "demo" else installation_dir
     parser.add_argument("--data-dir", type=Path, help=f"data directory (default: PORTAL_DATA_DIR or {default_dir})")
     parser.add_argument(
-        "--workers", type=_parse_worker_count, default=1, help="number of worker processes (default: 1)"
+        "--workers", type=_parse_worker_count, default=1, help="number of worker processes, up to 64 (default: 1)"
     )
     if mode == "demo":
         parser.add_argument("--fresh", action="store_true", help="delete the data directory's contents first")

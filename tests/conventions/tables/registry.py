@@ -1,9 +1,11 @@
 """Every generated table. Each module covers one subject and lists its tables in `TABLES`."""
 
-from tests.conventions.tables import api, deprecations, events
+from tests.conventions.tables import api, commands, deprecations, events, recognised_commands
 
 GENERATED_TABLES = (
     *api.TABLES,
+    *commands.TABLES,
     *deprecations.TABLES,
     *events.TABLES,
+    *recognised_commands.TABLES,
 )

@@ -20,11 +20,11 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         subparsers = parser.add_subparsers(dest="deed", required=True)
-        create_parser = subparsers.add_parser("create", help="create an organisation")
-        create_parser.add_argument("slug")
-        create_parser.add_argument("--name", required=True)
-        create_parser.add_argument("--admin", required=True, metavar="EMAIL")
-        create_parser.add_argument("--time-zone", default="UTC")
+        create_parser = subparsers.add_parser("create", help="create an organisation and its first administrator")
+        create_parser.add_argument("slug", help="identifier of the organisation")
+        create_parser.add_argument("--name", required=True, help="display name")
+        create_parser.add_argument("--admin", required=True, metavar="EMAIL", help="the first administrator")
+        create_parser.add_argument("--time-zone", default="UTC", help="such as Europe/Berlin (default: UTC)")
 
     def handle(self, *args: str, **options: Any) -> None:
         """Create the organisation and its administrator atomically."""

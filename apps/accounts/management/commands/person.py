@@ -24,11 +24,13 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         subparsers = parser.add_subparsers(dest="deed", required=True)  # "deed" holds the subcommand name
-        create_parser = subparsers.add_parser("create", help="add a user")
-        create_parser.add_argument("email", nargs="?", metavar="EMAIL")
-        create_parser.add_argument("--organisation", required=True, metavar="SLUG")
-        create_parser.add_argument("--role", action="extend", nargs="+", default=[], dest="roles", metavar="ROLE")
-        create_parser.add_argument("--name", default="")
+        create_parser = subparsers.add_parser("create", help="add a user; without a password, print a link to set one")
+        create_parser.add_argument("email", nargs="?", metavar="EMAIL", help="email address")
+        create_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
+        create_parser.add_argument(
+            "--role", action="extend", nargs="+", default=[], dest="roles", metavar="ROLE", help="roles to assign"
+        )
+        create_parser.add_argument("--name", default="", help="display name")
         create_parser.add_argument(
             "--password-stdin", action="store_true", help="read the password from standard input"
         )
@@ -37,12 +39,12 @@ class Command(BaseCommand):
             ("apart", "deprecated; use mark-distinct"),
         ):
             distinct_parser = subparsers.add_parser(name, help=help_text, description=help_text)
-            distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL")
-            distinct_parser.add_argument("--organisation", required=True, metavar="SLUG")
+            distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL", help="the two accounts")
+            distinct_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
 
         erase_parser = subparsers.add_parser("erase", help="permanently erase a user's name and email address")
-        erase_parser.add_argument("email", metavar="EMAIL")
-        erase_parser.add_argument("--organisation", required=True, metavar="SLUG")
+        erase_parser.add_argument("email", metavar="EMAIL", help="email address")
+        erase_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
         erase_parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
 
     def handle(self, *args: str, **options: Any) -> None:

@@ -19,12 +19,13 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         subparsers = parser.add_subparsers(dest="deed", required=True)  # "deed" holds the subcommand name
-        create_parser = subparsers.add_parser("create", help="create a token")
-        create_parser.add_argument("--user", required=True, metavar="EMAIL")
-        create_parser.add_argument("--name", required=True)
-        create_parser.add_argument("--organisation", metavar="SLUG")
+        create_parser = subparsers.add_parser("create", help="create a personal API token, and print only the token")
+        create_parser.add_argument("--user", required=True, metavar="EMAIL", help="the token's owner")
+        create_parser.add_argument("--name", required=True, help="name of the token")
+        create_parser.add_argument("--organisation", metavar="SLUG", help="required if the user belongs to several")
+        scope_help = f"{', '.join(SCOPES)} (default: read); a token with approve expires after 90 days"
         create_parser.add_argument(
-            "--scope", action="extend", nargs="+", default=[], dest="scopes", metavar="SCOPE", help=", ".join(SCOPES)
+            "--scope", action="extend", nargs="+", default=[], dest="scopes", metavar="SCOPE", help=scope_help
         )
 
     def handle(self, *args: str, **options: Any) -> None:

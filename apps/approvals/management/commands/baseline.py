@@ -11,11 +11,11 @@ from apps.approvals.baseline import review
 class Command(BaseCommand):
     """baseline --organisation SLUG [--approve HASH]"""
 
-    help = "List the changes that are not in an organisation's approval baseline, or approve them."
+    help = "List the changes since an organisation's approval baseline, or approve them without a second user."
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("--organisation", required=True, metavar="SLUG")
+        parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
         parser.add_argument("--approve", metavar="HASH", help="approve the changes that were listed with this hash")
 
     def handle(self, *args: str, **options: Any) -> None:

@@ -22,6 +22,8 @@ SKIP_BASELINE_OPTIONS = (*NO_MIGRATION_OPTIONS, "app_label", "fake", "skip_basel
 class Command(migrate.Command):
     """Refuses an unsupported server, on which the migrations would fail halfway."""
 
+    help = "Check the Postgres version, then run Django's migrate. An empty database is built from a schema dump."
+
     def add_arguments(self, parser: CommandParser) -> None:
         """Add --skip-baseline to Django's options."""
         super().add_arguments(parser)

@@ -26,7 +26,7 @@ class Command(BaseCommand):
         parser.add_argument("--starts-at", metavar="TIME", help="such as 2030-01-04T18:00 (default: now)")
         parser.add_argument("--ends-at", metavar="TIME", help="end of the first occurrence (default: until lifted)")
         parser.add_argument("--time-zone", metavar="ZONE", help="such as Europe/Berlin (default: the organisation's)")
-        parser.add_argument("--repeat", choices=list(REPEAT_INTERVALS))
+        parser.add_argument("--repeat", choices=list(REPEAT_INTERVALS), help="how often a deployment freeze recurs")
         parser.add_argument("--repeat-until", metavar="DATE", help="last date on which an occurrence may start")
 
     def handle(self, *args: str, **options: Any) -> None:

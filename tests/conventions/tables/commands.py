@@ -1,0 +1,135 @@
+"""The tables of commands and their options, from their argparse parsers."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections.abc import Collection, Iterator
+from functools import partial
+
+from django.core.management import BaseCommand, get_commands, load_command_class
+from django.core.management.commands import migrate
+
+from rollback_portal.client import command_line as client_command_line
+from rollback_portal.client.playbooks import command as playbook_command
+from rollback_portal.distribution import get_default_data_dirs
+from rollback_portal.instance.commands import options as launcher_options
+from rollback_portal.runner import command_line as runner_command_line
+from rollback_portal.simulators.__main__ import main as simulators_main
+from tests.conventions.tables.markdown import GeneratedTable, format_code_list, format_table
+from tests.released.snapshot import capture_parser
+
+HELP_OPTIONS = ("--help", "--version")
+OPTION_OR_VARIABLE_RE = re.compile(r"(?<![\w`-])(--[a-z][a-z-]*|[A-Z]+(?:_[A-Z]+)+)\b")
+EXIT_CODE_RE = re.compile(r"^ +(\d+) +(.+)$", re.MULTILINE)
+
+
+def build_launcher_commands() -> str:
+    text = "\n\n".join(
+        section
+        for mode in ("up", "demo")
+        for section in _iter_sections(mode, capture_parser(partial(launcher_options.parse, mode, [])))
+    )
+    for directory in get_default_data_dirs():  # the help text names this machine's directory
+        text = text.replace(f" or {directory})", ")")
+    return text
+
+
+def build_management_commands() -> str:
+    """Return a section for each of the project's commands, without the options that Django defines."""
+    sections = {"simulators": list(_iter_sections("simulators", capture_parser(partial(simulators_main, []))))}
+    for name, app in get_commands().items():
+        if app.startswith("apps."):
+            django_command = migrate.Command() if name == "migrate" else BaseCommand()
+            django_arguments = {_get_name(action) for action in django_command.create_parser("", name)._actions}
+            parser = load_command_class(app, name).create_parser("", name)
+            sections[name] = list(_iter_sections(name, parser, django_arguments))
+    return "\n\n".join(section for name in sorted(sections) for section in sections[name])
+
+
+def build_runner_commands() -> str:
+    return "\n\n".join(_iter_sections("runner", capture_parser(partial(runner_command_line.main, []))))
+
+
+def build_cli_commands() -> str:
+    parser = capture_parser(partial(client_command_line.main, []))
+    return "\n\n".join(_iter_sections("", parser, omitted_arguments=("--json", *HELP_OPTIONS)))
+
+
+def build_exit_codes_table(help_text: str) -> str:
+    rows = [(code, _format_help(meaning)) for code, meaning in EXIT_CODE_RE.findall(help_text)]
+    return format_table(("Code", "Meaning"), rows)
+
+
+def _iter_sections(
+    command: str, parser: argparse.ArgumentParser, omitted_arguments: Collection[str] = HELP_OPTIONS, summary: str = ""
+) -> Iterator[str]:
+    """Yield the command's heading, description and arguments, or those of each subcommand if it has any."""
+    description = parser.description or summary
+    if _is_hidden(description):
+        return
+    for action in parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for choice in action._choices_actions:
+                subcommand = f"{command} {choice.dest}".strip()
+                yield from _iter_sections(subcommand, action.choices[choice.dest], omitted_arguments, choice.help or "")
+            return
+
+    yield f"### `{command}`\n\n{_format_help(description)}"
+    rows = [
+        (_format_argument(action), _describe_argument(command, action))
+        for action in sorted(parser._actions, key=lambda action: bool(action.option_strings))  # positional ones first
+        if _get_name(action) not in omitted_arguments and not _is_hidden(action.help or "")
+    ]
+    if rows:
+        yield format_table(("Argument", "Description"), rows)
+
+
+def _get_name(action: argparse.Action) -> str:
+    return max(action.option_strings, key=len, default=action.dest)
+
+
+def _is_hidden(help_text: str) -> bool:
+    return help_text == argparse.SUPPRESS or help_text.lower().startswith("deprecated")
+
+
+def _format_argument(action: argparse.Action) -> str:
+    """Return an argument as it is typed: `--role ROLE …`, or `[INC-12]` for an optional positional argument."""
+    value = str(action.metavar or action.dest.upper())
+    if isinstance(action.nargs, int):
+        value = " ".join([value] * action.nargs)
+    elif action.nargs in ("+", "*"):
+        value += " …"
+    if not action.option_strings:
+        return f"`[{value}]`" if action.nargs in ("?", "*") else f"`{value}`"
+    return format_code_list(f"{option} {value}".strip() for option in action.option_strings)
+
+
+def _describe_argument(command: str, action: argparse.Action) -> str:
+    assert action.help, f"Add a help text to `{command} {_get_name(action)}`."
+    description = _format_help(action.help % {"default": f"`{action.default}`"})
+    if action.choices:
+        description += f" One of {format_code_list(action.choices)}."
+    return f"{description} Required." if action.required and action.option_strings else description
+
+
+def _format_help(text: str) -> str:
+    """Return a help text as a sentence, with options and environment variables in code spans."""
+    text = OPTION_OR_VARIABLE_RE.sub(r"`\1`", text)
+    return f"{text[0].upper()}{text[1:].removesuffix('.')}."
+
+
+TABLES = (
+    GeneratedTable("docs/reference/commands.md", "launcher-commands", build_launcher_commands),
+    GeneratedTable("docs/reference/commands.md", "management-commands", build_management_commands),
+    GeneratedTable("docs/reference/cli.md", "cli-commands", build_cli_commands),
+    GeneratedTable("docs/reference/cli.md", "runner-commands", build_runner_commands),
+    GeneratedTable(
+        "docs/reference/cli.md", "exit-codes", partial(build_exit_codes_table, client_command_line.EXIT_CODES_HELP)
+    ),
+    GeneratedTable(
+        "docs/reference/cli.md",
+        "playbook-exit-codes",
+        partial(build_exit_codes_table, playbook_command.EXIT_CODES_HELP),
+    ),
+)
