@@ -22,6 +22,7 @@ x-logging: &logging
   options: {max-size: 10m, max-file: "3"}
 
 x-portal: &portal
+  #: PORTAL_IMAGE [compose]: The image to run, and the tag that `--build` applies. Default: `rollback-portal:VERSION`.
   image: "${PORTAL_IMAGE:-rollback-portal:0.7.0}"
   pull_policy: never # the prepare service builds or pulls the image; with `build` here, each service would build it
   restart: unless-stopped
@@ -91,8 +92,11 @@ services:
     logging: *logging
     restart: unless-stopped
     environment:
+      #: POSTGRES_PASSWORD [compose]: Superuser password, used only to initialise the Postgres cluster.
       POSTGRES_PASSWORD: "${POSTGRES_PASSWORD:?run bin/secrets first}"
+      #: DATABASE_PASSWORD [compose]: Password of the application role.
       DATABASE_PASSWORD: "${DATABASE_PASSWORD:?run bin/secrets first}"
+      #: DATABASE_OWNER_PASSWORD [compose]: Password of the owner role.
       DATABASE_OWNER_PASSWORD: "${DATABASE_OWNER_PASSWORD:?run bin/secrets first}"
       POSTGRES_INITDB_ARGS: "--locale-provider=builtin --builtin-locale=C.UTF-8 --locale=C --encoding=UTF8"
     configs:
@@ -139,6 +143,8 @@ services:
   web:
     <<: *portal
     environment: *environment
+    #: PORTAL_BIND [compose]: Host IP address on which the web port is published.
+    #: PORTAL_PORT [compose]: Published web port.
     ports: ["${PORTAL_BIND:-127.0.0.1}:${PORTAL_PORT:-8000}:8000"]
     depends_on:
       prepare: {condition: service_completed_successfully}

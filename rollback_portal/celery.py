@@ -15,8 +15,10 @@ from rollback_portal.instance import start_gate, thread_watchdog
 if TYPE_CHECKING:
     from celery.apps.worker import Worker
 
+#: DJANGO_SETTINGS_MODULE [internal]: The Django settings module.
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
-os.environ.setdefault("CELERY_SKIP_CHECKS", "1")  # Celery would run Django's system checks and discard the result
+#: CELERY_SKIP_CHECKS [internal]: Stops Celery from running Django's system checks, whose result it would discard.
+os.environ.setdefault("CELERY_SKIP_CHECKS", "1")
 
 app.autodiscover_tasks()
 

@@ -32,6 +32,7 @@ def get_default_data_dirs() -> DataDirs:
     """Return the default data directories of an installation and of a demo."""
     if not INSTALLED:
         return DataDirs(ROOT / ".data", ROOT / ".data-demo")
+    #: XDG_DATA_HOME [cli]: Parent of an installed package's data directories, instead of `~/.local/share`.
     data_home = Path(os.environ.get("XDG_DATA_HOME", ""))
     if not data_home.is_absolute():  # the XDG spec ignores relative paths
         data_home = Path.home() / ".local" / "share"

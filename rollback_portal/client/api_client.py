@@ -235,7 +235,9 @@ class PortalClient:
 
 def from_environment() -> PortalClient:
     """Build a client from PORTAL_URL and PORTAL_TOKEN. Raises UsageError if either is missing or invalid."""
+    #: PORTAL_URL [cli]: URL of the portal that the CLI or a runner connects to.
     url = os.environ.get("PORTAL_URL", "").strip()
+    #: PORTAL_TOKEN [cli]: API token for the CLI.
     token = os.environ.get("PORTAL_TOKEN", "").strip()
     if not url or not token:
         variables = {"PORTAL_URL": url, "PORTAL_TOKEN": token}

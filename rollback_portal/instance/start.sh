@@ -21,6 +21,8 @@ case ":$PATH:" in
     *) system_pythons= ;;
 esac
 python_without_venv=
+#: PYTHON [operations]: The interpreter that creates `.venv` in a checkout. Default: The system Python, or another
+#: suitable one.
 for candidate in ${PYTHON:-} $system_pythons python3.11 python3.12 python3.13 python3.14 python3; do
     if [ "$candidate" = "${PYTHON:-}" ]; then
         is_recent_enough "$candidate" || continue  # a newer version can work if a C compiler is installed

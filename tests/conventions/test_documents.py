@@ -31,10 +31,10 @@ from tests.conventions.sources import (
     read_document,
     read_playbook_reference,
 )
+from tests.conventions.tables import settings
 from tests.conventions.tables.markdown import GeneratedTable
 from tests.conventions.tables.registry import GENERATED_TABLES
 
-ENV_VAR_RE = re.compile(r"[A-Z][A-Z0-9_]{2,}")
 CODE_REFERENCE_RE = re.compile(
     r"((?:apps|rollback_portal|tests|templates|static|bin|playbooks)/[\w./-]*\w)(?:: (\w+)\(\))?"
 )
@@ -105,40 +105,10 @@ def test_index_links_to_every_document() -> None:
 # --- settings and commands -------------------------------------------------------------------------------------------
 
 
-ENV_ACCESS_RE = re.compile(r"os\.environ|\benv\.")
-
-
-def find_env_vars_in_code() -> set[str]:
-    """Return every environment variable that the product, its scripts or its compose file read."""
-    trees = [tree for name, tree in parse_modules().items() if ENV_ACCESS_RE.search((ROOT / name).read_text())]
-    names = {name for tree in trees for name in _iter_env_var_names(tree)}
-    names |= set(re.findall(r"\$\{([A-Z_]+):?-?\}", (ROOT / "rollback_portal/instance/start.sh").read_text()))
-    names |= set(re.findall(r"(?<!\$)\$\{([A-Z_]+):", (ROOT / "docker-compose.yml").read_text()))
-    for path in (ROOT / "rollback_portal/sdk/shared").glob("*.py"):  # passed to `read_identity_token`
-        names |= set(re.findall(r'"([A-Z_]+_TOKEN_FILE)"', path.read_text()))
-    return names
-
-
-def _iter_env_var_names(tree: ast.Module) -> Iterator[str]:
-    """Yield the names passed to the `env` helpers and looked up in `os.environ`."""
-    for node in list_nodes(tree):
-        name_args: list[ast.expr] = []
-        if isinstance(node, ast.Call) and node.args:
-            if re.fullmatch(r"(os\.environ|env)\.(get|get_\w+|setdefault)", get_callee(node)):
-                name_args = node.args[:1]
-        elif isinstance(node, ast.Subscript) and ast.unparse(node.value) == "os.environ":
-            name_args = [node.slice]
-        yield from (arg.value for arg in name_args if isinstance(arg, ast.Constant) and isinstance(arg.value, str))
-
-
-def find_documented_env_vars() -> set[str]:
-    """Return every variable of the tables under "Environment variables"."""
-    table_rows = parse_table_rows(get_section(read_document("reference/settings.md"), "Environment variables"))
-    return {word for cells in table_rows for word in find_code_spans(cells[0]) if ENV_VAR_RE.fullmatch(word)}
-
-
-def test_settings_reference_lists_exactly_the_env_vars_in_use() -> None:
-    assert find_documented_env_vars() == find_env_vars_in_code() - set(DEPRECATED_NAMES.values())
+def test_every_environment_variable_is_described_once() -> None:
+    described = [name for declaration in settings.list_declarations() for name in declaration.names]
+    in_use = settings.find_variables_in_use() - set(DEPRECATED_NAMES.values())
+    assert sorted(described) == sorted(in_use), "Add a `#: NAME [section]: …` comment where the variable is read."
 
 
 def get_project_commands() -> set[str]:

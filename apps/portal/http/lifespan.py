@@ -88,6 +88,8 @@ def _handle_shutdown_signal(
     if not _shutting_down.is_set():
         _shutting_down.set()
         # The process keeps serving for this long, so that a load balancer can notice that it is stopping.
+        #: UVICORN_TIMEOUT_LAME_DUCK [web]: Whole seconds for which a web process keeps serving after SIGTERM while
+        #: `/readyz` returns 503, so that a load balancer can drain it. At most 50 with Docker Compose. Default: `0`.
         lame_duck_seconds = float(os.environ.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
         loop.call_soon_threadsafe(loop.call_later, lame_duck_seconds, close_all_streams)
         loop.call_soon_threadsafe(loop.call_later, lame_duck_seconds, end_long_polls)

@@ -17,6 +17,8 @@ def get_external_id(organisation_id: UUID) -> str:
 
 def may_use_portal_identity(organisation_id: UUID) -> bool:
     """Return True if the operator has named the organisation. Runs a query only if any organisation is named."""
+    #: CLOUD_IDENTITY_ORGANISATIONS [providers]: Slugs of the organisations that may use the portal's own cloud
+    #: identity. They can then assume every role that trusts it.
     slugs = os.environ.get("CLOUD_IDENTITY_ORGANISATIONS", "").replace(",", " ").split()
     return bool(slugs) and Organisation.objects.filter(pk=organisation_id, slug__in=slugs).exists()
 

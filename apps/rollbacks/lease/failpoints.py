@@ -30,6 +30,7 @@ _hit_counts: Counter[str] = Counter()
 
 def failpoint(name: str) -> None:
     """Simulate a crash for tests. With `FAILPOINT=name:N`, exit without cleanup on the Nth call (by default, first)."""
+    #: FAILPOINT [test]: Terminates the process at a named point in the engine, such as `intent_committed:2`.
     setting = os.environ.get("FAILPOINT", "")
     if not setting:
         return

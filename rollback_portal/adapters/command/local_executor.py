@@ -45,6 +45,8 @@ GROUP_KEYS = ("key_sha256", "directory", "environment", "set", "commands")
 
 def commands_enabled() -> bool:
     """Return True if the operator has configured an allowlist file."""
+    #: COMMANDS_FILE [providers]: Lists the commands that Commands connections may run. Only the server administrator
+    #: may have write access to it.
     return bool(os.environ.get("COMMANDS_FILE", "").strip())
 
 

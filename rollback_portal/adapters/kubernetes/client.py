@@ -78,6 +78,8 @@ API = ApiClient(PROVIDER_NAME, "", _build_auth_headers, self_hosted=True, route=
 
 def get_in_cluster_endpoint() -> Endpoint | None:
     """Return the API server's host and port if the portal runs inside a cluster, otherwise None."""
+    #: KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT [providers]: The cluster that the portal runs in, for
+    #: connections that have no API URL. Default: Set by Kubernetes.
     host = os.environ.get("KUBERNETES_SERVICE_HOST", "")
     port = os.environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host or not port.isdecimal():

@@ -61,6 +61,8 @@ class DatabaseAddress(NamedTuple):
 
 def is_enabled() -> bool:
     """Return True if the operator has enabled SQL execution with SQL_SCRIPTS."""
+    #: SQL_SCRIPTS [providers]: Allows SQL connections to run scripts and queries. Connection checks and schema
+    #: snapshots work without it. Default: Off.
     return os.environ.get("SQL_SCRIPTS", "").strip().lower() in {"1", "true", "yes", "on"}
 
 

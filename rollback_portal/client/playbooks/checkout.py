@@ -168,6 +168,8 @@ def _locate(path: Path) -> Path:
 
 def _detect_ci_checkout(folder: Path) -> Checkout | None:
     """Return the checkout described by GitHub Actions or GitLab CI variables, or None if `folder` is not in one."""
+    #: GITHUB_REPOSITORY, GITHUB_SERVER_URL, GITHUB_SHA, GITHUB_WORKSPACE [cli]: Set by GitHub Actions. They identify
+    #: the source of a pushed playbook.
     if os.environ.get("GITHUB_REPOSITORY"):
         server_url = os.environ.get("GITHUB_SERVER_URL") or "https://github.com"
         url = f"{server_url}/{os.environ['GITHUB_REPOSITORY']}"
@@ -175,6 +177,8 @@ def _detect_ci_checkout(folder: Path) -> Checkout | None:
         commit = os.environ.get("GITHUB_SHA", "")
         committed_at = ""
     elif os.environ.get("CI_PROJECT_URL"):
+        #: CI_PROJECT_URL, CI_PROJECT_DIR, CI_COMMIT_SHA, CI_COMMIT_TIMESTAMP [cli]: Set by GitLab CI/CD. They identify
+        #: the source of a pushed playbook.
         url = os.environ["CI_PROJECT_URL"]
         workspace = os.environ.get("CI_PROJECT_DIR")
         commit = os.environ.get("CI_COMMIT_SHA", "")

@@ -49,6 +49,7 @@ def print_report(report: Report, *, as_json: bool) -> None:
         print(json.dumps(report.document, ensure_ascii=False, indent=2))
         return
     lines = [str(line).replace("\n", " ") for line in report.lines]
+    #: GITHUB_ACTIONS [cli]: Set by GitHub Actions. The CLI then prints annotations.
     if os.environ.get("GITHUB_ACTIONS") == "true":
         # The lines quote files from a pull request, which must not be able to run workflow commands.
         resume_token = secrets.token_hex(16)

@@ -24,6 +24,7 @@ LOCK_FILE = ROOT / ".data-test" / "chromium.lock"
 
 def ensure_chromium() -> str:
     """Return the path of a working Chromium, installing one if necessary. Raises LauncherError on failure."""
+    #: CHROMIUM [test]: Browser executable for the browser tests.
     if configured_path := os.environ.get("CHROMIUM"):
         if _is_runnable(configured_path):
             return configured_path

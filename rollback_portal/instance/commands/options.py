@@ -63,6 +63,7 @@ def resolve_data_dir(option_path: Path | None, mode: str = "") -> Path:
     else:
         installation_dir, demo_dir = get_default_data_dirs()
         return _get_default_dir(mode, installation_dir, demo_dir).resolve()
+    #: PORTAL_CALLED_FROM [internal]: The caller's working directory, for resolving relative paths.
     caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))
     return (caller_dir / configured_path.expanduser()).resolve()
 

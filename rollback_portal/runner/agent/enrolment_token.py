@@ -9,6 +9,7 @@ from pathlib import Path
 
 from rollback_portal.runner.targets.base import ConfigurationError
 
+#: RUNNER_ENROLMENT_TOKEN [cli]: The single-use token with which a runner enrols.
 TOKEN_VARIABLE = "RUNNER_ENROLMENT_TOKEN"  # noqa: S105 (the variable's name)
 
 

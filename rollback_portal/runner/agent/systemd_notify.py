@@ -12,6 +12,7 @@ logger = logging.getLogger(__name__)
 
 def notify_ready(status: str, *, is_connected: bool) -> None:
     """Complete `systemctl start`, and set the text that `systemctl status` shows. Does nothing outside systemd."""
+    #: NOTIFY_SOCKET [internal]: Set by systemd. The runner reports its status to this socket.
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return

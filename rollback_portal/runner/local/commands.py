@@ -77,6 +77,7 @@ def _list_releases(options: argparse.Namespace) -> ExitCode:
 
 
 def _roll_back(options: argparse.Namespace) -> ExitCode:
+    #: SUDO_USER [cli]: Set by sudo. A runner's local rollback records it as the user.
     user = os.environ.get("SUDO_USER") or get_user_name()
     targets = _load_targets(options)
     if len(targets) > 1:

@@ -30,6 +30,7 @@ def create_ssl_context(ca_pem: str = "") -> ssl.SSLContext:
     if ca_pem:
         return create_context(ca_pem)
     context = ssl.create_default_context(cafile=certifi.where())
+    #: SSL_CERT_FILE [outbound]: PEM file of private CA certificates, trusted in addition to the public CAs.
     if extra_ca_file := os.environ.get("SSL_CERT_FILE", ""):
         context.load_verify_locations(cafile=extra_ca_file)
     return context

@@ -40,7 +40,11 @@ def get_proxy_for(host: str, port: int) -> Proxy | None:
 
     Raises httpcore.ConnectError if HTTPS_PROXY is malformed.
     """
+    #: HTTPS_PROXY [outbound]: Proxy for outbound requests, including `http://` URLs, such as
+    #: `http://user:password@proxy.example.com:3128`. It must allow `CONNECT`. Destinations in `OUTBOUND_ALLOW` bypass
+    #: it.
     proxy_url = getproxies_environment().get("https", "")
+    #: NO_PROXY [outbound]: Hosts that bypass the proxy. A domain includes its subdomains.
     if not proxy_url or proxy_bypass(f"{host}:{port}"):
         return None
 

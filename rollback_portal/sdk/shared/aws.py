@@ -348,12 +348,14 @@ def _sign(request: Request, key: AwsCredentials, service: str, region: str, pres
 
 def _get_portal_session(access: ConnectionConfig) -> AwsCredentials:
     """Exchange the portal's web identity token for a session of the portal's own role."""
+    #: AWS_WEB_IDENTITY_TOKEN_FILE [providers]: The portal's OIDC token for AWS.
     token = read_identity_token(access, "AWS_WEB_IDENTITY_TOKEN_FILE")
     denied = ErrorCause(ErrorCategory.CREDENTIALS)
     if access.base_url or access.runner:  # either could expose the portal's identity to a server that a user controls
         raise AccessDeniedError(
             "The portal's AWS identity cannot be used with a custom URL or a runner. Enter an access key.", cause=denied
         )
+    #: AWS_ROLE_ARN [providers]: The role that the portal assumes with its token, before any organisation's role.
     role_arn = os.environ.get("AWS_ROLE_ARN", "").strip()
     if not role_arn:
         raise AccessDeniedError("The portal has no identity for this cloud: AWS_ROLE_ARN is not set.", cause=denied)

@@ -15,6 +15,7 @@ from rollback_portal.sdk.shared import oauth_tokens
 from rollback_portal.sdk.shared.portal_identity import read_identity_token
 
 AKS_SCOPE = "6dae42f8-4368-4678-94ff-3960e28e3630/.default"  # the AKS server application, the same in every tenant
+#: AZURE_FEDERATED_TOKEN_FILE [providers]: The portal's OIDC token for Microsoft Entra ID.
 IDENTITY_FILE_VARIABLE = "AZURE_FEDERATED_TOKEN_FILE"
 JWT_BEARER_ASSERTION = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 INVALID_CREDENTIALS = ErrorCause(ErrorCategory.CREDENTIALS)

@@ -29,6 +29,7 @@ from rollback_portal.sdk.shared.oauth_tokens import AccessToken
 from rollback_portal.sdk.shared.portal_identity import read_identity_token
 
 CREDENTIAL = "google_credentials"
+#: GOOGLE_FEDERATED_TOKEN_FILE [providers]: The portal's OIDC token for Google Cloud.
 IDENTITY_FILE_VARIABLE = "GOOGLE_FEDERATED_TOKEN_FILE"
 OAUTH_URL = "https://oauth2.googleapis.com"
 STS_URL = "https://sts.googleapis.com"

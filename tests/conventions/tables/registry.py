@@ -1,6 +1,6 @@
 """Every generated table. Each module covers one subject and lists its tables in `TABLES`."""
 
-from tests.conventions.tables import api, commands, deprecations, events, recognised_commands
+from tests.conventions.tables import api, commands, deprecations, events, recognised_commands, settings
 
 GENERATED_TABLES = (
     *api.TABLES,
@@ -8,4 +8,5 @@ GENERATED_TABLES = (
     *deprecations.TABLES,
     *events.TABLES,
     *recognised_commands.TABLES,
+    *settings.TABLES,
 )
