@@ -20,7 +20,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.crypto import constant_time_compare
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import choose_encoder
-from prometheus_client.metrics_core import GaugeMetricFamily, Metric
+from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from apps.accounts.visibility import FULL_VISIBILITY
@@ -33,8 +33,9 @@ from apps.core.database_errors import log_database_error
 from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.portal.http import server_errors
-from apps.portal.monitoring import disk
+from apps.portal.monitoring import disk, gauges
 from apps.portal.monitoring.engine_status import EngineStatus
+from apps.portal.monitoring.gauges import Gauge
 from apps.portal.monitoring.health import check_health, get_broker_status
 from apps.providers.models import RunnerState
 from apps.providers.runners.outages import get_runners_in_use
@@ -69,20 +70,18 @@ class PortalCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics. Runs about twenty queries, each over open or active rows only."""
-        yield _build_labelled_gauge("portal_info", "Running portal version.", ["version"], {VERSION: 1})
+        yield gauges.INFO.build_by_label({VERSION: 1})
         free_space = disk.get_free_bytes()
         if free_space is not None:
-            yield GaugeMetricFamily(
-                "portal_disk_free_bytes", "Free disk space in this machine's data directory.", free_space
-            )
+            yield gauges.DISK_FREE.build(free_space)
         yield from server_errors.SERVER_ERRORS.collect()
         yield from server_errors.WRITE_ERRORS.collect()
 
         report = check_health()
         blockers = report.list_blockers()
-        yield GaugeMetricFamily("portal_ready", "Whether an approved rollback could run.", 0 if blockers else 1)
+        yield gauges.READY.build(0 if blockers else 1)
         blocker_samples = dict.fromkeys(blockers, 1.0)
-        yield _build_labelled_gauge("portal_blocker", "A reason why rollbacks cannot run.", ["reason"], blocker_samples)
+        yield gauges.BLOCKER.build_by_label(blocker_samples)
 
         is_database_up = report.database != "down"
         database_metrics: list[Metric] = []
@@ -93,7 +92,7 @@ class PortalCollector(Collector):
             except DatabaseError as error:
                 log_database_error(logger, error, "Collecting metrics")
                 is_database_up = False
-        yield GaugeMetricFamily("portal_database_up", "Whether Postgres is reachable.", int(is_database_up))
+        yield gauges.DATABASE_UP.build(int(is_database_up))
         yield from database_metrics
 
     def describe(self) -> Iterator[Metric]:
@@ -102,41 +101,38 @@ class PortalCollector(Collector):
 
 
 def _collect_engine_gauges(engine: EngineStatus) -> Iterator[Metric]:
-    yield GaugeMetricFamily("portal_workers", "Number of live workers.", len(engine.workers))
-    yield GaugeMetricFamily("portal_healthy_workers", "Workers that pass the self-test.", engine.healthy_worker_count)
+    yield gauges.WORKERS.build(len(engine.workers))
+    yield gauges.HEALTHY_WORKERS.build(engine.healthy_worker_count)
     age_seconds = engine.self_test_age_seconds
     if age_seconds is not None:
-        yield GaugeMetricFamily("portal_self_test_age_seconds", "Age of the latest passed self-test.", age_seconds)
+        yield gauges.SELF_TEST_AGE.build(age_seconds)
     freeze_counts: dict[str, float] = {"restore": engine.restore_freeze_count, "user": engine.user_freeze_count}
-    yield _build_labelled_gauge("portal_rollback_freezes", "Active rollback freezes.", ["cause"], freeze_counts)
+    yield gauges.FREEZES.build_by_label(freeze_counts)
     failed_events = FailedEvent.objects.values_list("handler").annotate(Count("pk"))
     failure_counts = {**task_health.count_failures(engine.workers), **dict(failed_events)}
-    failures_help = "Items that a periodic task keeps failing on. A failure of the whole task counts as one."
-    yield _build_labelled_gauge("portal_periodic_task_failures", failures_help, ["task"], failure_counts)
+    yield gauges.TASK_FAILURES.build_by_label(failure_counts)
 
 
 def _collect_database_metrics() -> Iterator[Metric]:
     now = database_now()
-    yield GaugeMetricFamily("portal_broker_up", "Whether the broker is reachable.", int(get_broker_status() == "up"))
+    yield gauges.BROKER_UP.build(int(get_broker_status() == "up"))
     yield from _collect_rollback_gauges(now)
     yield _build_runner_gauge(now)
     yield from _collect_readiness_gauges(now)
     open_requests = ApprovalRequest.objects.filter(state=ApprovalState.OPEN)
     yield from _collect_backlog_gauges(
-        "portal_approval_requests",
-        "Open approval requests",
+        gauges.REQUESTS,
+        gauges.OLDEST_REQUEST,
         open_requests,
-        label="kind",
         since="requested_at",
         now=now,
         parent_field="joint_id",  # requests that are decided together count once
     )
     due_notifications = Notification.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
     yield from _collect_backlog_gauges(
-        "portal_messages",
-        "Notifications due for delivery",
+        gauges.MESSAGES,
+        gauges.OLDEST_MESSAGE,
         due_notifications,
-        label="state",
         since="next_attempt_at",
         now=now,
     )
@@ -148,42 +144,32 @@ def _collect_probe_gauges(now: datetime) -> Iterator[Metric]:
     """Yield gauges for how far the synthetic checks are behind schedule."""
     # A paused check keeps its old due time, so it would look hours late when it resumes.
     oldest_probe_due_at = get_due_probes(now).filter(IS_CONTINUOUS).aggregate(at=Min("next_at"))["at"]
-    yield _build_age_gauge(
-        "portal_probe_late_seconds", "Delay of the most overdue synthetic check.", oldest_probe_due_at, now
-    )
+    yield gauges.PROBE_DELAY.build_age(oldest_probe_due_at, now)
     slowdowns = [
         rate.actual_seconds / rate.configured_seconds
         for rate in measure_intervals().values()
         if not rate.is_on_schedule
     ]
-    yield GaugeMetricFamily(
-        "portal_probe_slow_environments", "Environments with synthetic checks behind schedule.", len(slowdowns)
-    )
-    slowdown_help = "Highest ratio of actual to configured synthetic check interval (1 if all are on schedule)."
-    yield GaugeMetricFamily("portal_probe_slowdown", slowdown_help, max(slowdowns, default=1.0))
+    yield gauges.SLOW_PROBES.build(len(slowdowns))
+    yield gauges.PROBE_SLOWDOWN.build(max(slowdowns, default=1.0))
 
 
 def _collect_audit_log_and_backup_gauges(now: datetime) -> Iterator[Metric]:
-    # An entry is anchored once a signed checkpoint on disk covers it. "record" in metric names means the audit log.
+    # An entry is anchored once a signed checkpoint on disk covers it.
     with suppress(OSError):  # omit the metric if the anchor file is unreadable; `doctor` reports that
         unanchored_since = writer.find_oldest_unanchored_at()
-        yield _build_age_gauge(
-            "portal_record_unanchored_seconds", "Age of the oldest unanchored audit log entry.", unanchored_since, now
-        )
+        yield gauges.UNANCHORED_AGE.build_age(unanchored_since, now)
     if settings.LAST_BACKUP_FILE.exists():
         backed_up_at = datetime.fromisoformat(settings.LAST_BACKUP_FILE.read_text().strip())
-        yield _build_age_gauge(
-            "portal_backup_age_seconds", "Age of the latest backup created by the `backup` command.", backed_up_at, now
-        )
+        yield gauges.BACKUP_AGE.build_age(backed_up_at, now)
     if report := daily_check.load_latest_report():
         is_intact = 0 if report.faults else 1
-        yield GaugeMetricFamily("portal_record_whole", "Whether the audit log passed its last verification.", is_intact)
+        yield gauges.AUDIT_LOG_INTACT.build(is_intact)
 
 
 def _build_runner_gauge(now: datetime) -> Metric:
     """Return a gauge that is 1 for each online runner in use, and 0 for the others in use."""
-    labels = ["organisation", "runner", "runner_id"]  # the ID too, because a revoked runner's name can be reused
-    metric = GaugeMetricFamily("portal_runner_up", "Whether a runner that a connection uses is online.", labels=labels)
+    metric = gauges.RUNNER_UP.build()
     for runner in get_runners_in_use().select_related("organisation").defer("inventory"):
         is_online = runner.get_state(now) == RunnerState.ONLINE
         metric.add_metric([runner.organisation.slug, runner.name, str(runner.pk)], int(is_online))
@@ -196,11 +182,8 @@ def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
     Readiness is whether the environment could be rolled back now.
     Every state has a series, so that a query can select one state without handling absent series.
     """
-    labels = ["organisation", "service", "environment", "production"]
-    states = GaugeMetricFamily(
-        "portal_rollback_readiness", "1 for the environment's current readiness state.", labels=[*labels, "state"]
-    )
-    ages = GaugeMetricFamily("portal_rollback_readiness_age_seconds", "Age of the last readiness check.", labels=labels)
+    states = gauges.READINESS.build()
+    ages = gauges.READINESS_AGE.build()
     environments = Environment.objects.active().select_related("organisation", "service")
     environments = environments.only("name", "kind", "archived_at", "organisation__slug", "service__slug")
     readiness_by_id = get_readiness_by_environment(environments, FULL_VISIBILITY)
@@ -236,10 +219,9 @@ def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
     # Measure age from when the run could begin: the start of its stage, else its approval, else its proposal.
     waiting_since = Coalesce(latest_stage_started_at, "approved_at", "proposed_at")
     return _collect_backlog_gauges(
-        "portal_rollbacks",
-        "Unfinished rollbacks",
+        gauges.ROLLBACKS,
+        gauges.OLDEST_ROLLBACK,
         runs,
-        label="state",
         since=waiting_since,
         now=now,
         parent_field="group_id",  # a group's runs count once per state
@@ -247,15 +229,14 @@ def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
 
 
 def _collect_backlog_gauges(
-    name: str,
-    help_text: str,
+    count_gauge: Gauge,
+    age_gauge: Gauge,
     rows: QuerySet,
-    label: str,
     since: str | Coalesce,
     now: datetime,  # type: ignore[type-arg]
     parent_field: str = "",
 ) -> Iterator[Metric]:
-    """Yield the row count and the age of the oldest row, both grouped by `label`.
+    """Yield the row count and the age of the oldest row, both grouped by the field that the gauges' label names.
 
     `since` is the field or expression that a row's age is measured from. Rows with the same `parent_field` count once.
     """
@@ -264,23 +245,12 @@ def _collect_backlog_gauges(
         count_expression = Count(parent_or_own_id, distinct=True)
     else:
         count_expression = Count("pk")
-    groups = rows.order_by().values_list(label).annotate(count=count_expression, oldest=Min(since))
+    groups = rows.order_by().values_list(*count_gauge.labels).annotate(count=count_expression, oldest=Min(since))
 
     counts: dict[str, float] = {}
     ages: dict[str, float] = {}
     for label_value, count, oldest_at in groups:
         counts[label_value] = count
         ages[label_value] = max(0.0, (now - oldest_at).total_seconds())
-    yield _build_labelled_gauge(name, f"{help_text}.", [label], counts)
-    yield _build_labelled_gauge(f"{name}_oldest_seconds", f"{help_text}: age of the oldest in seconds.", [label], ages)
-
-
-def _build_labelled_gauge(name: str, help_text: str, labels: list[str], values: dict[str, float]) -> Metric:
-    metric = GaugeMetricFamily(name, help_text, labels=labels)
-    for label_value, sample in values.items():
-        metric.add_metric([label_value], sample)
-    return metric
-
-
-def _build_age_gauge(name: str, help_text: str, since: datetime | None, now: datetime) -> Metric:
-    return GaugeMetricFamily(name, help_text, max(0.0, (now - since).total_seconds()) if since else 0.0)
+    yield count_gauge.build_by_label(counts)
+    yield age_gauge.build_by_label(ages)
