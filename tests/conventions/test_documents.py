@@ -12,7 +12,6 @@ import pytest
 import yaml
 from django.core.management import get_commands
 
-from apps.playbooks.definition import placeholders
 from apps.playbooks.file_format import parser, schema
 from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
 from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
@@ -193,15 +192,6 @@ def test_declared_failpoints_match_those_in_use() -> None:
 # --- reference/playbooks.md ------------------------------------------------------------------------------------------
 
 
-def test_documented_placeholders_match_code() -> None:
-    documented = {
-        word
-        for cells in parse_table_rows(get_section(read_document("reference/playbooks.md"), "Placeholders"))
-        for word in find_code_spans(cells[0])
-    }
-    assert documented == set(placeholders.PLACEHOLDER_TYPES)
-
-
 def test_documented_lint_codes_match_linter() -> None:
     documented = read_document("reference/playbook-linter.md")
     # A lint code is a literal argument of error(), warning() or Finding(); CODE_ARG_INDEX gives its position.
@@ -216,29 +206,6 @@ def test_documented_lint_codes_match_linter() -> None:
     assert {word for cells in parse_table_rows(documented) for word in find_code_spans(cells[0])} == lint_codes
 
 
-def test_documented_playbook_fields_match_schema() -> None:
-    text = read_playbook_reference()
-    headings = (
-        "Top-level fields",
-        "Triggers",
-        "Decision rules",
-        "Follow-up checks",
-        "Approvals",
-        "Steps",
-        "Inputs, messages and checklists",
-    )
-    documented = {
-        word
-        for heading in headings
-        for cells in parse_table_rows(get_section(text, heading))
-        for word in find_code_spans(cells[0])
-    }
-    schema_fields = set(_iter_schema_fields(schema.json_schema()))
-    assert documented - schema_fields == set()
-    # Every schema field must be mentioned somewhere: in a table, a code span or a nested field list.
-    assert schema_fields - documented - set(find_code_spans(text)) - _find_nested_fields(text) == set()
-
-
 def _iter_schema_fields(node: object) -> Iterator[str]:
     """Yield every property name in a JSON schema that is not deprecated, recursively."""
     if isinstance(node, dict):
@@ -249,11 +216,6 @@ def _iter_schema_fields(node: object) -> Iterator[str]:
     elif isinstance(node, list):
         for child in node:
             yield from _iter_schema_fields(child)
-
-
-def _find_nested_fields(text: str) -> set[str]:
-    """Return the field names written as `{a, b, c}`, which describe list items."""
-    return {word.strip() for field_list in re.findall(r"`\{([^}]+)\}`", text) for word in field_list.split(",")}
 
 
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_playbook_reference(), re.DOTALL)

@@ -28,8 +28,6 @@ from apps.playbooks.file_format.writer import to_document, to_yaml
 from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
-from tests.conventions.sources import find_code_spans
-from tests.conventions.sources import read_document as read_doc
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
@@ -113,9 +111,3 @@ def test_shipped_playbooks_round_trip() -> None:
         for playbook in load_built_in()
         if parse(to_yaml(playbook.definition)) != playbook.definition
     ] == []
-
-
-def test_guide_documents_every_field() -> None:
-    documented = {name.partition(":")[0] for name in find_code_spans(read_doc("reference/playbooks.md"))}
-    fields = {name for name, field in json_schema()["properties"].items() if not field.get("deprecated")}
-    assert fields - documented == set(), "Document the new field in docs/reference/playbooks.md."

@@ -20,6 +20,7 @@ from apps.playbooks.definition.vocabulary import (
     Symptom,
     TriggerLevel,
 )
+from apps.playbooks.file_format.descriptions import get_description
 from apps.playbooks.file_format.field_names import ROOT_SCOPE, get_child_scope, get_standard_name
 from apps.playbooks.file_format.fields import (
     DURATION_UNITS,
@@ -57,7 +58,26 @@ PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], dict[str, Any]]] = {
 
 def json_schema() -> dict[str, Any]:
     """Return the schema of a version 1 playbook. Placeholders are validated by the parser, not the schema."""
-    return _add_standard_names(build_stored_schema(), ROOT_SCOPE)
+    schema = _add_descriptions(_add_standard_names(build_stored_schema(), ROOT_SCOPE), ROOT_SCOPE)
+    for name, plain_field in playbook.get_plain_fields().items():
+        schema["properties"][get_standard_name(name)].setdefault("description", plain_field.hint or plain_field.label)
+    return schema
+
+
+def _add_descriptions(schema: dict[str, Any], parent: str) -> dict[str, Any]:
+    """Return a copy of the schema of the field `parent`, with descriptions on the fields under it. Recursive."""
+    schema = dict(schema)
+    for keyword in schema.keys() & {"anyOf", "oneOf"}:
+        schema[keyword] = [_add_descriptions(option, parent) for option in schema[keyword]]
+    for keyword in ("items", "additionalProperties"):
+        if schema.get(keyword):
+            schema[keyword] = _add_descriptions(schema[keyword], parent)
+    if "properties" in schema:
+        schema["properties"] = {name: _add_descriptions(field, name) for name, field in schema["properties"].items()}
+        for name, field in schema["properties"].items():
+            if description := get_description(parent, name):
+                field["description"] = description
+    return schema
 
 
 def _add_standard_names(schema: dict[str, Any], scope: str) -> dict[str, Any]:

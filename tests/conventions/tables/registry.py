@@ -6,6 +6,7 @@ from tests.conventions.tables import (
     deprecations,
     events,
     metrics,
+    playbooks,
     recognised_commands,
     settings,
 )
@@ -16,6 +17,7 @@ GENERATED_TABLES = (
     *deprecations.TABLES,
     *events.TABLES,
     *metrics.TABLES,
+    *playbooks.TABLES,
     *recognised_commands.TABLES,
     *settings.TABLES,
 )
