@@ -26,7 +26,7 @@ SCHEMA = omit_deprecated(api.get_openapi_schema())
 PAGES = ("reference/api-example.md", "reference/api.md", "reference/api-playbooks.md")
 REFERENCE = "\n".join(read_document(page) for page in PAGES)
 BLOCKS = re.findall(r"```sh\n(.*?)```", REFERENCE, re.DOTALL)
-FILES = {"@ROLLBACK.md": SEEDS["partpulse"].read_text()}
+FILES = {"@ROLLBACK.md": SEEDS["shell-scripts"].read_text()}
 ASSIGNMENT_RE = re.compile(r"^([A-Z_]+)=\$\((curl .*?)\s*\|\s*jq -r (\.[\w.]+)\)$", re.DOTALL)
 
 

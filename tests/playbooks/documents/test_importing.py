@@ -17,50 +17,25 @@ from rollback_portal.sdk.contract import Risk
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
 
-MIGRATION_SLUG = "database-rollback-where-a-drizzle-migration-can-be-undone-wi"
-LAST_RESORT_SLUG = "database-rollback-as-a-last-resort-restore-the-latest-backup"
+SEATING_REVERT_SLUG = "seating-plan-rollback-revert-the-seating-plan-to-its-previou"
+SEATING_RESTORE_SLUG = "seating-plan-rollback-as-a-last-resort-restore-the-bookings"
+SCHEDULE_REVERT_SLUG = "revert-one-change"
+SCHEDULE_RESET_SLUG = "irrigation-schedule-rollback-discard-a-series-of-changes"
 PROCEDURES = {
-    "motion-mavericks-rollback-and-hotfix": ["application-rollback", MIGRATION_SLUG, LAST_RESORT_SLUG, "hotfix"],
-    "motion-mavericks-release-rollback": ["motion-mavericks-release-rollback"],
-    "partpulse": [
-        "vercel-dashboard-rollback",
-        "git-based-rollback",
-        "emergency-rollback-script",
-        "database-migration-rollback",
-        "configuration-rollback-environment-variables",
-    ],
-    "derrimut": [
-        "vercel-deployment-rollback",
-        "convex-backend-rollback",
-        "database-restore-from-backup",
-        "environment-variable-rollback",
-    ],
-    "pulse-messages": [
-        "feature-flag-rollback",
-        "vercel-instant-rollback",
-        "git-revert-deployment",
-        "database-rollback",
-        "blue-green-deployment-rollback",
-    ],
+    "decision-tree": ["loans-api-rollback", "ledger-database-restore", "kiosk-image-rollback"],
+    "front-matter": ["tide-tables-rollback"],
+    "generated-handbook": ["gateway-rollback", "tariff-rollback", "firmware-rollback"],
+    "plain-text": ["hotfix", SEATING_REVERT_SLUG, SEATING_RESTORE_SLUG],
+    "shell-scripts": ["readings-database-restore", SCHEDULE_REVERT_SLUG, SCHEDULE_RESET_SLUG, "schema-rollback"],
 }
 # Only steps that consist of a complete command are automated. For others, automation is at most suggested.
-AUTOMATED_STEPS = {
-    "motion-mavericks-release-rollback": {"Roll back the app": "hosting.rollback"},
-    "blue-green-deployment-rollback": {
-        "Check https://app.pulse.example.com/health": "check https://app.pulse.example.com/health"
-    },
-}
+AUTOMATED_STEPS = {"tide-tables-rollback": ["hosting.rollback", "check https://tides.example.com/healthz"]}
 DESTRUCTIVE_STEPS = {
-    "motion-mavericks-release-rollback": ["Schema: Undo or compensate any migration that ran"],
-    MIGRATION_SLUG: [
-        "Where a Drizzle migration can be undone without harm, pnpm db:rollback --to <timestamp> undoes it"
-    ],
-    LAST_RESORT_SLUG: ["As a last resort, restore the latest backup as chapter 15-04 describes"],
-    "database-rollback": ["Undo the newest"],
-    "database-migration-rollback": ["Undo It (have a colleague watch)"],
-    "git-based-rollback": ["Publish a Branch at That Commit"],
-    "emergency-rollback-script": ["Emergency Rollback Script"],
-    "database-restore-from-backup": ["Start the restore"],
+    "ledger-database-restore": ["Load the nightly dump"],
+    SEATING_RESTORE_SLUG: ["As a last resort, restore the bookings database from the midday backup"],
+    "readings-database-restore": ["Replay the hourly export"],
+    SCHEDULE_RESET_SLUG: ["Discard a series of changes"],
+    "schema-rollback": ["Step down one revision"],
 }
 # Matches the report messages of lines whose text is copied into a draft verbatim.
 GUIDANCE_RE = re.compile(
@@ -71,7 +46,7 @@ GUIDANCE_RE = re.compile(
 
 @cache
 def import_seed(name: str) -> ImportResult:
-    """Import one of the five seed documents (cached)."""
+    """Import a sample runbook (cached)."""
     return import_document(SEEDS[name].read_bytes(), Choices(answers={"service": "app"}))
 
 
@@ -133,52 +108,163 @@ def test_step_text_is_preserved_in_draft(name: str) -> None:
 
 
 def test_only_complete_commands_are_automated_and_destructive_steps_are_marked() -> None:
-    automated: dict[str, dict[str, str]] = {}
+    automated: dict[str, list[str]] = {}
     destructive: dict[str, list[str]] = {}
     for definition in (draft for name in SEEDS for draft in import_seed(name).drafts):
         for step, label in zip(definition.steps, describe_steps(definition), strict=True):
             if label != "person":
-                automated.setdefault(definition.slug, {})[step.name] = label
+                automated.setdefault(definition.slug, []).append(label)
             if isinstance(step, HumanStep) and step.risk is Risk.DESTRUCTIVE:
                 destructive.setdefault(definition.slug, []).append(step.name)
     assert automated == AUTOMATED_STEPS
     assert destructive == DESTRUCTIVE_STEPS
 
 
+def test_front_matter_sets_owner_edition_and_tags() -> None:
+    draft = get_draft("front-matter", "tide-tables-rollback")
+    assert (draft.owner, draft.edition, draft.language) == ("Platform Lead", "4.2", "en")
+    assert draft.tags == ("tide-tables", "public-site")
+
+
+def test_wrapper_tags_and_comments_are_left_out() -> None:
+    for draft in import_seed("generated-handbook").drafts:
+        assert re.findall(r"CDATA|\]\]>|anchor=|exported=|overwritten", to_yaml(draft)) == []
+
+
+def test_ascii_tree_keeps_its_layout_in_the_background() -> None:
+    tree = [line for line in import_seed("decision-tree").source.lines if "+--" in line or line.strip() == "|"]
+    assert len(tree) == 5
+    for draft in import_seed("decision-tree").drafts:
+        assert "\n".join(tree) in draft.background
+
+
+def test_numbered_comments_split_a_script_into_steps() -> None:
+    assert [step.name for step in get_draft("shell-scripts", "readings-database-restore").steps] == [
+        "Stop the collector",
+        "Keep a copy of the damaged data",
+        "Replay the hourly export",
+        "Start the collector",
+    ]
+
+
+def test_approvers_are_imported_as_all_of_or_any_of() -> None:
+    both = get_draft("front-matter", "tide-tables-rollback").approvals
+    assert (both.all_of, both.any_of, both.due_minutes) == (("platform-lead", "duty-manager"), (), 8)
+    either = get_draft("plain-text", "hotfix").approvals
+    assert (either.all_of, either.any_of) == ((), ("shift-manager", "technical-lead"))
+
+
 def test_approvals_are_imported_per_severity_and_procedure() -> None:
-    """The expected approvers are the ones that the sample runbooks in `seeds/` name."""
-    release = get_draft("motion-mavericks-release-rollback", PROCEDURES["motion-mavericks-release-rollback"][0])
-    assert (release.approvals.all_of, release.approvals.due_minutes) == (("founder", "client-success-lead"), 5)
-    for slug in ("vercel-deployment-rollback", "convex-backend-rollback", "environment-variable-rollback"):
-        definition = get_draft("derrimut", slug)
+    for slug in ("loans-api-rollback", "kiosk-image-rollback"):
+        definition = get_draft("decision-tree", slug)
         assert definition.approvals_for("P0").needs_no_approval
         # `told_after` lists the roles that are notified instead of asked for approval.
-        assert definition.approvals_for("P0").told_after == ("engineering-lead", "cto", "on-call-engineer")
-        assert definition.approvals_for("P1").all_of == ("engineering-lead",)
-    restore = get_draft("derrimut", "database-restore-from-backup")
-    assert {restore.approvals_for(severity).all_of for severity in ("P0", "P1", "P2")} == {("cto",)}
+        assert definition.approvals_for("P0").told_after == ("service-owner", "support-lead")
+        assert definition.approvals_for("P1").all_of == ("service-owner",)
+        assert definition.approvals_for("P2").all_of == ("service-owner", "change-manager")
+    restore = get_draft("decision-tree", "ledger-database-restore")
+    assert {restore.approvals_for(severity).all_of for severity in ("P0", "P1", "P2")} == {("dba",)}
 
 
-def test_gaps_in_messages_become_placeholders() -> None:
-    """Fill-in blanks in the sample runbooks' message templates are converted to placeholders."""
-    alert = get_draft("derrimut", "vercel-deployment-rollback").message("Slack Message")
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="The report keeps only the first prompt for a line.")
+def test_approver_that_a_procedure_overrides_is_flagged() -> None:
+    """The restore requires only the DBA, although the runbook also asks for the service owner at P1 and P2."""
+    prompts = [entry.text for entry in import_seed("decision-tree").entries if entry.became is LineOutcome.DECISION]
+    assert any("The draft does not require it." in prompt for prompt in prompts)
+
+
+def test_thresholds_become_triggers_and_other_criteria_stay_text() -> None:
+    draft = get_draft("front-matter", "tide-tables-rollback")
+    assert [(trigger.signal, trigger.above, trigger.for_minutes) for trigger in draft.triggers] == [
+        ("error_rate_percent", 3, 4),
+        ("p95_milliseconds", 1500, None),
+    ]
+    assert draft.when_to_use == ("A predicted height has the wrong sign or unit",)
+    (exception,) = draft.when_not_to_use
+    assert exception.startswith("The gauge feed is late.")
+
+
+def test_durations_become_recovery_details() -> None:
+    gateway = get_draft("generated-handbook", "gateway-rollback").recovery
+    assert gateway is not None
+    assert (gateway.usual_minutes, gateway.downtime_minutes) == (6, 0)
+    firmware = get_draft("generated-handbook", "firmware-rollback").recovery
+    assert firmware is not None
+    assert (firmware.usual_minutes, firmware.impact) == (120, "Each cabinet is locked while it reboots")
+
+
+def test_checklists_keep_their_phase_and_deadlines() -> None:
+    (follow_up,) = get_draft("front-matter", "tide-tables-rollback").checklists
+    assert follow_up.when == "after"
+    assert [(item.due_minutes, item.due_business_days) for item in follow_up.items] == [(120, None), (None, 4)]
+    (preparation,) = get_draft("plain-text", SEATING_REVERT_SLUG).checklists
+    assert preparation.when == "before"
+
+
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="Checkboxes without a list marker are joined.")
+def test_checkboxes_without_list_marker_are_separate_items() -> None:
+    (preparation,) = get_draft("plain-text", SEATING_REVERT_SLUG).checklists
+    assert [item.text for item in preparation.items] == [
+        "Print tonight's door list",
+        "Tell the ushers which rows are affected",
+    ]
+
+
+def test_contacts_are_imported_from_tables_and_lists() -> None:
+    from_table = get_draft("front-matter", "tide-tables-rollback").contacts
+    assert [(contact.role, contact.phone, contact.email) for contact in from_table] == [
+        ("duty-manager", "+44 20 7946 0142", "duty@harbour.example"),
+        ("platform-lead", "+44 20 7946 0177", "platform@harbour.example"),
+    ]
+    from_list = get_draft("plain-text", "hotfix").contacts
+    assert [(contact.name, contact.email or contact.url) for contact in from_list] == [
+        ("Card terminal vendor", "support@terminals.example"),
+        ("Venue editor vendor", "https://support.seatmaps.example/urgent"),
+    ]
+
+
+def test_blanks_in_messages_become_placeholders() -> None:
+    loans = get_draft("decision-tree", "loans-api-rollback")
+    alert = loans.message("Team channel")
     assert alert is not None
-    assert "Severity: {incident.severity}\nReturning to: {target.reference}" in alert.text
-    assert "every {playbook.update_cadence_minutes} minutes" in alert.text
-    email = get_draft("pulse-messages", "vercel-instant-rollback").message("Email to Users")
+    assert alert.audience == "internal"
+    assert alert.text.splitlines() == [
+        "📚 Loans incident ({incident.severity}): {incident.title}",
+        "Branches should lend on paper slips until we are on {target.version}.",
+        "We will post an update every {playbook.update_cadence_minutes} minutes.",
+    ]
+    assert loans.update_cadence_minutes == 25
+    email = get_draft("generated-handbook", "gateway-rollback").message("Customer email")
     assert email is not None
-    assert (email.audience, email.subject) == ("public", "Pulse is working again")
+    assert (email.audience, email.subject) == ("public", "Your parcel is ready to collect again")
+    assert "until {inputs.new_pickup_date} at no charge" in email.text
 
 
 def test_decision_rules_are_assigned_to_their_procedures() -> None:
     rules = {
-        definition.slug: [rule.issue for rule in definition.decisions]
-        for definition in import_seed("pulse-messages").drafts
+        # `wrong` lists the impact types that a rule applies to.
+        draft.slug: [
+            (rule.severity, rule.wrong, rule.above_percent, rule.choose, rule.respond_minutes)
+            for rule in draft.decisions
+        ]
+        for draft in import_seed("generated-handbook").drafts
     }
-    assert rules["blue-green-deployment-rollback"] == ["> 50% users affected"]
-    assert len(rules["feature-flag-rollback"]) == 3
-    # `wrong` lists the impact types that a rule applies to.
-    assert [rule.wrong for rule in get_draft("derrimut", "database-restore-from-backup").decisions] == [("data",)]
+    assert rules == {
+        "gateway-rollback": [
+            ("P0", ("outage",), None, "this", 0),
+            ("P1", (), 20, "this", 10),
+            ("P3", ("appearance",), None, "later", 2 * 24 * 60),  # names no procedure, so the first one holds it
+        ],
+        "tariff-rollback": [("P1", ("payments",), None, "this", 20)],
+        "firmware-rollback": [],
+    }
+
+
+def test_decision_row_that_cannot_be_evaluated_is_flagged() -> None:
+    import_result = import_seed("generated-handbook")
+    (entry,) = (entry for entry in import_result.entries if "cannot evaluate" in entry.text)
+    assert entry.became is LineOutcome.DECISION
+    assert "Door sensors disagree" in import_result.source.lines[entry.line - 1]
 
 
 def test_playbook_pasted_from_web_page_keeps_phone_numbers() -> None:

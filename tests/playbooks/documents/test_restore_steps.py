@@ -236,7 +236,14 @@ def test_restore_subcommand_needs_no_question() -> None:
     assert list_restoring_steps(read("restore-not-flagged", answers={"risk-5": SAFE})) == ["Try an older one"]
 
 
-@pytest.mark.parametrize(("slug", "name"), [("derrimut", "Start the restore"), ("partpulse", "Undo It")])
+@pytest.mark.parametrize(
+    ("slug", "name"),
+    [
+        ("decision-tree", "Load the nightly dump"),
+        ("plain-text", "As a last resort, restore the bookings database"),
+        ("shell-scripts", "Replay the hourly export"),
+    ],
+)
 def test_sample_runbooks_flag_their_restore(slug: str, name: str) -> None:
     [flagged] = list_restoring_steps(import_document(SEEDS[slug].read_bytes()))
     assert flagged.startswith(name)

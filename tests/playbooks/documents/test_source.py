@@ -39,9 +39,9 @@ def test_only_the_two_seeds_with_mojibake_are_repaired() -> None:
     for name, path in SEEDS.items():
         source = read_source(path.read_bytes())
         # Only these two sample runbooks contain mojibake; the numbers are their affected lines.
-        assert len(source.repaired_lines) == {"derrimut": 38, "pulse-messages": 2}.get(name, 0)
+        assert len(source.repaired_lines) == {"decision-tree": 3, "generated-handbook": 3}.get(name, 0)
         text = "\n".join(source.lines)
-        assert not any(sequence in text for sequence in ("‚úÖ", "‚ö†", "‚Üí", "\uf8ff", "â†’", "ðŸ"))
+        assert not any(sequence in text for sequence in ("‚úÖ", "‚Üí", "√©", "\uf8ff", "â†’", "âœ…"))
         if not source.repaired_lines:
             assert text.encode() == path.read_bytes()
 

@@ -13,10 +13,10 @@ from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
 
 URL = "/api/v1/playbooks"
-DERRIMUT = SEEDS["derrimut"].read_bytes()  # a sample runbook with four procedures
+RUNBOOK = SEEDS["decision-tree"].read_bytes()  # a sample runbook with three procedures
 
 
-def post_markdown(client, content=DERRIMUT, **kwargs):
+def post_markdown(client, content=RUNBOOK, **kwargs):
     return client.post(URL, content, content_type="text/markdown", **kwargs)
 
 
@@ -25,20 +25,19 @@ def test_api_import_returns_drafts_and_line_report(rae):
     response = post_markdown(client)
     assert response.status_code == 201, response.content
     body = response.json()
-    assert (body["slug"], body["revision"], body["state"]) == ("vercel-deployment-rollback", 1, "draft")
+    assert (body["slug"], body["revision"], body["state"]) == ("loans-api-rollback", 1, "draft")
     document = body["document"]
     assert [draft["slug"] for draft in document["drafts"]] == [
-        "vercel-deployment-rollback",
-        "convex-backend-rollback",
-        "database-restore-from-backup",
-        "environment-variable-rollback",
+        "loans-api-rollback",
+        "ledger-database-restore",
+        "kiosk-image-rollback",
     ]
-    restore_line = DERRIMUT.splitlines().index(b"# STEP 7: Start the restore") + 1
+    restore_line = RUNBOOK.splitlines().index(b"2. Load the nightly dump:") + 1
     restore = next(line for line in document["lines"] if line["line"] == restore_line)
     # The line became a manual ("person") step of the database restore draft.
-    assert (restore["became"], restore["draft"]) == ("person", "database-restore-from-backup")
+    assert (restore["became"], restore["draft"]) == ("person", "ledger-database-restore")
     assert client.get(f"{URL}/documents/{document['id']}").json() == document
-    assert Event.objects.filter(kind="playbook.imported").count() == 4
+    assert Event.objects.filter(kind="playbook.imported").count() == 3
 
 
 def test_original_document_is_returned_unchanged(rae, mallory):
@@ -52,17 +51,17 @@ def test_original_document_is_returned_unchanged(rae, mallory):
 
 def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
     # A hand-written playbook already has one of the document's slugs, so the import appends "-2".
-    existing_text = MINIMAL_PLAYBOOK.replace("portal-release-rollback", "database-restore-from-backup")
+    existing_text = MINIMAL_PLAYBOOK.replace("portal-release-rollback", "ledger-database-restore")
     lifecycle.create_draft(rae.organisation, by=rae, content=existing_text)
     # The second import creates revision 2 of the playbooks from the first.
     for number in (1, 2):
-        document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
+        document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
         revision_numbers = {
             revision.playbook.slug: revision.number for revision in document_drafts.list_drafts(document)
         }
-        assert revision_numbers["vercel-deployment-rollback"] == number
-        assert revision_numbers["database-restore-from-backup-2"] == number
-    assert Revision.objects.get(playbook__slug="database-restore-from-backup").content == existing_text
+        assert revision_numbers["loans-api-rollback"] == number
+        assert revision_numbers["ledger-database-restore-2"] == number
+    assert Revision.objects.get(playbook__slug="ledger-database-restore").content == existing_text
     # Each report line names its draft, or "" if it belongs to none.
     assert {line["draft"] for line in document.import_report["lines"]} == {"", *revision_numbers}
 
@@ -89,7 +88,7 @@ def test_very_large_api_upload_names_the_document_limit(rae):
 def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallory):
     assert post_markdown(api_client_for(ivo)).status_code == 403
     assert browser_for(ivo).get("/playbooks/documents/new/").status_code == 403
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
+    document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
     url = f"/playbooks/documents/{document.pk}/"
     # Editor, read-only user, stakeholder without access, and a user of another organisation.
     statuses = {person: browser_for(person).get(url).status_code for person in (rae, ivo, sam, mallory)}
@@ -100,20 +99,20 @@ def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallor
 def test_uploaded_or_pasted_document_shows_import_report(rae):
     client = browser_for(rae)
     upload_response = client.post(
-        "/playbooks/documents/", {"file": SimpleUploadedFile("plan.md", DERRIMUT), "text": ""}, follow=True
+        "/playbooks/documents/", {"file": SimpleUploadedFile("plan.md", RUNBOOK), "text": ""}, follow=True
     )
     assert upload_response.status_code == 200
     html = upload_response.content.decode()
-    assert "Derrimut Rollback Runbook" in html
-    assert "Start the restore" in html
-    assert "🚨 HEADS UP" in html
+    assert "Library loans on-call guide" in html
+    assert "Load the nightly dump" in html
+    assert "📚 Loans incident" in html
     # The filter shows only lines that need a decision.
     decisions = client.get(upload_response.redirect_chain[0][0] + "?show=decision").content.decode()
     assert "Some severities may have no approvers listed." in decisions
-    assert "Start the restore" not in decisions
+    assert "Load the nightly dump" not in decisions
     assert (
-        "Imported from Derrimut Rollback Runbook."
-        in client.get("/playbooks/vercel-deployment-rollback/draft/").content.decode()
+        "Imported from Library loans on-call guide."
+        in client.get("/playbooks/loans-api-rollback/draft/").content.decode()
     )
     paste_response = client.post("/playbooks/documents/", {"text": "# Way back\n\n1. `vercel rollback`\n"}, follow=True)
     assert "1 playbook from 2 lines." in " ".join(paste_response.content.decode().split())

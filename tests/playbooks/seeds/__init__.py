@@ -1,17 +1,14 @@
-"""Five sample runbooks, written for these tests, and the requirements that they state.
+"""Five runbooks for fictional systems. `SEEDS` maps each name to its file.
 
-`SEEDS` maps a slug to its file. `demands.tsv` lists each requirement's ID (`S1-03` is the third of the first runbook),
-kind and text. The mojibake in runbooks 4 (Mac Roman) and 5 (Windows-1252) is deliberate.
+- `decision-tree`: an ASCII tree, approvals by severity and by procedure, message templates, Mac Roman mojibake.
+- `front-matter`: YAML front matter, one procedure, complete commands, thresholds, deadlines, a contact table.
+- `generated-handbook`: XML-wrapped sections, a decision table, durations, an email, Windows-1252 mojibake.
+- `plain-text`: underlined headings, a hotfix, a last resort, a choice of approvers.
+- `shell-scripts`: steps as comments in a script, alternatives, destructive commands.
+
+The mojibake is deliberate. The health check uses `example.com`, because the importer treats `.example` as internal.
 """
 
-import csv
 from pathlib import Path
 
-FOLDER = Path(__file__).parent
-SEEDS = {path.stem.split("-", 1)[1]: path for path in sorted(FOLDER.glob("*.txt"))}
-
-
-def load_requirements() -> dict[str, str]:
-    """Map each requirement ID to its text, in the order of the procedures."""
-    with (FOLDER / "demands.tsv").open(encoding="utf-8", newline="") as lines:
-        return {row["id"]: row["demand"] for row in csv.DictReader(lines, delimiter="\t", quoting=csv.QUOTE_NONE)}
+SEEDS = {path.stem: path for path in sorted(Path(__file__).parent.glob("*.txt"))}
