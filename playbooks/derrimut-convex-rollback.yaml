@@ -1,4 +1,4 @@
-# Derrimut: procedure 2, roll back backend functions and schema. Convex has no rollback, so a known commit is redeployed.
+# Derrimut: roll back backend functions and schema. Convex has no rollback, so a known commit is redeployed.
 version: 1
 slug: derrimut-convex-rollback
 name: Derrimut Convex rollback

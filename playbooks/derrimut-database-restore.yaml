@@ -1,4 +1,4 @@
-# Derrimut: procedure 3, restore the database from a snapshot. Destructive; always requires CTO approval, even at P0.
+# Derrimut: restore the database from a snapshot. Destructive; always requires CTO approval, even at P0.
 version: 1
 slug: derrimut-database-restore
 name: Derrimut database restore

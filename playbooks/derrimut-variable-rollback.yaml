@@ -1,4 +1,4 @@
-# Derrimut: procedure 4, restore the previous value of an environment variable.
+# Derrimut: restore the previous value of an environment variable.
 version: 1
 slug: derrimut-variable-rollback
 name: Derrimut environment variable rollback

@@ -1,4 +1,4 @@
-# Derrimut: procedure 1 of the team's plan, roll back application code to the previous version.
+# Derrimut: roll back application code to the previous version.
 version: 1
 slug: derrimut-vercel-rollback
 name: Derrimut Vercel rollback
@@ -40,7 +40,7 @@ triggers:
   - {text: High latency, signal: p95_milliseconds, above_baseline_percent: 100, for_minutes: 15, use: errors.latency_p95}
   - {text: Payment failures, signal: payment_failure_percent, above: 50}
   - Members see incorrect data.
-decisions:                                          # the team's decision matrix
+decisions:
   - {issue: Site completely down, symptoms: [outage], severity: P0}
   - {issue: Security vulnerability, symptoms: [security], severity: P0}
   - {issue: Complete payment failure, symptoms: [payments], severity: P0}

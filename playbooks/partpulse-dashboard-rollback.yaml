@@ -45,7 +45,7 @@ decisions:
   - {issue: Security vulnerability in the release, symptoms: [security], severity: P0}
   - {issue: Core feature broken, symptoms: [feature, errors, slow], affected_users_above_percent: 50, severity: P1}
   - {issue: "Minor bug that takes over 4 hours to fix", symptoms: [feature, errors, slow], affected_users_up_to_percent: 50, time_to_fix_above_minutes: 240, severity: P2}
-  - {issue: "Minor bug that affects operations", symptoms: [feature, errors, slow], affected_users_above_percent: 10, affected_users_up_to_percent: 50, severity: P2}  # percentages are assumed
+  - {issue: "Minor bug that affects operations", symptoms: [feature, errors, slow], affected_users_above_percent: 10, affected_users_up_to_percent: 50, severity: P2}
   - {issue: "Minor bug with no workaround", symptoms: [feature, errors, slow], affected_users_up_to_percent: 50, no_workaround: true, severity: P2}
 preconditions:
   - The release was tested in staging with production-like data.

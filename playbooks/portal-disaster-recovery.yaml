@@ -1,4 +1,4 @@
-# Motion Mavericks portal: point-in-time database restore (15-04). The fallback for 13-05 and 18-04.
+# Motion Mavericks portal: point-in-time database restore. The fallback for both rollback playbooks.
 version: 1
 slug: portal-disaster-recovery
 name: Portal disaster recovery
@@ -42,7 +42,7 @@ update_cadence_minutes: 15
 approvals: {all_of: [founder], due_minutes: 15}
 inputs:
   moment: {title: "Restore time (just before the corruption)", kind: time, required: true}
-  still_live:                                       # after a rollback (18-04) the application is already on the previous release
+  still_live:                                       # after a release rollback the application is already on the previous release
     title: Is the release with the faulty migration still live? If so, it is also rolled back
     kind: yes_no
     required: true

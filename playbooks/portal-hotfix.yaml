@@ -1,5 +1,4 @@
 # Motion Mavericks portal: ship a hotfix to production after a rollback, ahead of the next regular release.
-# The steps and checklists below cover the seven steps of the team's hotfix workflow.
 version: 1
 slug: portal-hotfix
 name: Portal hotfix

@@ -1,5 +1,4 @@
 # Motion Mavericks portal: roll back a release during or after its release window.
-# Based on the team's release rollback plan and its rollback and hotfix procedure.
 version: 1
 slug: portal-release-rollback
 name: Portal release rollback

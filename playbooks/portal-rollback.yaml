@@ -1,4 +1,4 @@
-# Motion Mavericks portal: roll back the application outside a release window (the team's procedure 13-05).
+# Motion Mavericks portal: roll back the application outside a release window.
 version: 1
 slug: portal-rollback
 name: Portal rollback outside a release window

@@ -1,4 +1,4 @@
-# Pulse Messages: option 4 of the team's procedures, revert a migration.
+# Pulse Messages: revert a migration.
 version: 1
 slug: pulse-database-rollback
 name: Pulse database rollback

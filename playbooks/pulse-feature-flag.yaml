@@ -1,4 +1,4 @@
-# Pulse Messages: option 1 of the team's procedures, disable a feature within 30 seconds.
+# Pulse Messages: disable a feature within 30 seconds.
 version: 1
 slug: pulse-feature-flag
 name: Pulse feature flag off

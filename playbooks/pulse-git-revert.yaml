@@ -1,4 +1,4 @@
-# Pulse Messages: option 3 of the team's procedures, revert the change and redeploy.
+# Pulse Messages: revert the change and redeploy.
 version: 1
 slug: pulse-git-revert
 name: Pulse git revert

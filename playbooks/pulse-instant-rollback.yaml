@@ -1,4 +1,4 @@
-# Pulse Messages: option 2 of the team's procedures, roll back the entire application within minutes.
+# Pulse Messages: roll back the entire application within minutes.
 version: 1
 slug: pulse-instant-rollback
 name: Pulse instant rollback

@@ -1,4 +1,4 @@
-# A generic template for any organisation, based on the quick rollback checklist.
+# A generic template for any organisation.
 version: 1
 slug: quick-rollback
 name: Announced rollback with monitoring

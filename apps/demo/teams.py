@@ -24,7 +24,7 @@ class ServiceSpec:
 class Team:
     """A demo organisation. `people` maps roles to names, and `connections` maps connection roles to providers.
 
-    The providers are those named in the team's own plans (S1-S5). `extra_providers` are connected but fill no role.
+    `extra_providers` are connected but fill no role.
     """
 
     slug: str

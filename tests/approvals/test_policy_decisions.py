@@ -1,4 +1,4 @@
-"""Approval policy decisions: property tests of rule precedence and cases from the teams' plans."""
+"""Approval policy decisions: property tests of rule precedence and worked examples."""
 
 from __future__ import annotations
 

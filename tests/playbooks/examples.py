@@ -40,7 +40,7 @@ keeps_release: true
 language: en-AU
 tags: [vercel, release]
 links:
-  - Release checklist 18-01
+  - Release checklist
   - {title: The host's dashboard, url: "https://vercel.example/portal?tab=deployments"}
   - {title: Disaster recovery, playbook: disaster-recovery}
 contacts:

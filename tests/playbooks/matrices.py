@@ -1,11 +1,11 @@
-"""Decision matrices taken from three teams' procedures."""
+"""Three styles of decision matrix."""
 
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.matrix.matrix import MatrixRow, build_matrix
 
 STEPS = "steps: [{name: Look, check: {path: /}}]\n"
 
-DERRIMUT = (
+BY_SYMPTOM = (
     f"""version: 1
 slug: vercel-rollback
 name: Vercel rollback
@@ -35,7 +35,7 @@ decisions:
 {STEPS}""",
 )
 
-PULSE = (
+BY_AFFECTED_USERS = (
     f"""version: 1
 slug: blue-green
 name: Blue-green switch
@@ -52,7 +52,7 @@ decisions:
 )
 
 # Any one criterion is sufficient.
-PARTPULSE = (
+ANY_CRITERION = (
     f"""version: 1
 slug: dashboard-rollback
 name: Dashboard rollback

@@ -1,7 +1,4 @@
-"""The linter detects the eleven contradictions among the five procedures, and passes once each is fixed.
-
-Each case expresses the conflicting rules as small playbooks, with the IDs of the source requirements.
-"""
+"""The linter detects contradictions within and between playbooks, and passes once each is fixed."""
 
 from __future__ import annotations
 
@@ -37,40 +34,40 @@ class Contradiction:
 
 
 CASES = {
-    # C1: error rate thresholds
-    "C1 thresholds": Contradiction(  # S5-03 against S1-19
+    # Error rate thresholds
+    "thresholds": Contradiction(
         "limits_disagree",
         "triggers: [{signal: error_rate_percent, above: 5, for_minutes: 5}]",
         ("above: 5, for_minutes: 5", "above: 1"),
         published_text="triggers: [{signal: error_rate_percent, above: 1}]",
     ),
-    "C1 windows": Contradiction(  # S4-09 against S3-14
+    "windows": Contradiction(
         "limits_disagree",
         "triggers: [{signal: error_rate_percent, above: 10, for_minutes: 15}]",
         (", for_minutes: 15", ""),
         published_text="triggers: [{signal: Error rate percent, above: 10}]",
     ),
-    # C2: who approves the same rollback
-    "C2 one approver versus two": Contradiction(  # S1-21 against S2-11, S2-12
+    # Who approves the same rollback
+    "one approver versus two": Contradiction(
         "approvals_disagree",
         "approvals: {all_of: [incident-commander], due_minutes: 5}",
         ("[incident-commander]", "[founder, client-success-lead]"),
         published_text="approvals: {all_of: [founder, client-success-lead], due_minutes: 5}",
     ),
-    "C2 no approver versus two": Contradiction(  # S4-06, S5-02 against S2-11
+    "no approver versus two": Contradiction(
         "approvals_disagree",
         "approvals: {all_of: [founder, client-success-lead], by_severity: {P0: {all_of: [], told_after: [cto]}}}",
         (", by_severity: {P0: {all_of: [], told_after: [cto]}}", ""),
         published_text="approvals: {all_of: [founder, client-success-lead], due_minutes: 5}",
     ),
-    # C3: a damaged database at P0
-    "C3 in one playbook": Contradiction(  # S4-06 against S4-36
+    # A damaged database at P0
+    "approvers in one playbook": Contradiction(
         "destroys_unasked",
         RESTORE_POINT_INPUT + "approvals: {all_of: [cto], by_severity: {P0: {all_of: [], told_after: [cto]}}}",
         ("{all_of: [], told_after: [cto]}", "{all_of: [cto], due_minutes: 5}"),
         steps=RESTORE_STEPS,
     ),
-    "C3 in two playbooks": Contradiction(  # S4-03, S4-06 against S4-36, S4-52
+    "approvers in two playbooks": Contradiction(
         "approvals_disagree",
         "approvals: {all_of: [engineering-lead], by_severity: {P0: {all_of: [], told_after: [cto]}}}\n"
         "decisions: [{issue: Records are corrupt or missing, wrong: [data], severity: P0}]",
@@ -79,44 +76,44 @@ CASES = {
         "decisions: [{issue: Database corruption, wrong: [data], severity: P0}]",
         published_steps=RESTORE_STEPS,
     ),
-    # C4: detection and closure targets that the timings cannot meet
-    "C4 time to detect": Contradiction(  # S5-41 against S5-03
+    # Detection and closure targets that the timings cannot meet
+    "time to detect": Contradiction(
         "noticed_too_late",
         "triggers: [{signal: error_rate_percent, above: 5, for_minutes: 5}]\ntargets: {notice_minutes: 5}",
         ("notice_minutes: 5", "notice_minutes: 8"),
     ),
-    "C4 time to close": Contradiction(  # S5-44 against S5-31
+    "time to close": Contradiction(
         "closed_too_early",
         "targets: {close_minutes: 15}\n"
         "verification: [{title: Watch, until_minutes: 15, items: [Read the error rate.]}]",
         ("close_minutes: 15", "close_minutes: 30"),
     ),
-    "C4 time to close with manual monitoring": Contradiction(  # S5-44 against S5-31
+    "time to close with manual monitoring": Contradiction(
         "closed_too_early",
         "targets: {close_minutes: 15}\nchecklists: [{title: First, items: [Watch the graphs for 15 minutes.]}]",
         ("close_minutes: 15", "close_minutes: 30"),
     ),
-    # C5: a 30-minute target that must cover both approval and a restore
-    "C5 target": Contradiction(  # S2-02 against S2-12, S4-35
+    # A 30-minute target that must cover both approval and a restore
+    "target duration": Contradiction(
         "target_infeasible",
         RESTORE_POINT_INPUT + "approvals: {all_of: [cto], due_minutes: 5}\ntarget_minutes: 30\nrto_minutes: 60",
         ("target_minutes: 30", "target_minutes: 60"),
         steps=RESTORE_STEPS.replace("1500", "1800"),
     ),
-    # C6: update cadence
-    "C6 cadence": Contradiction(  # S5-38 against S2-28, S4-65
+    # Update cadence
+    "cadence": Contradiction(
         "cadences_disagree",
         "update_cadence_minutes: 5",
         ("minutes: 5", "minutes: 15"),
         published_text="update_cadence_minutes: 15",
     ),
-    "C6 interval stated in a message": Contradiction(  # the cadence of S5-38 with the promise of S2-27
+    "interval stated in a message": Contradiction(
         "promise_without_timer",
         "update_cadence_minutes: 5\nmessages: [{name: Started, text: 'Started. Next update in 15 minutes.'}]",
         ("15 minutes", "{playbook.update_cadence_minutes} minutes"),
     ),
-    # C7: postmortem deadline
-    "C7 deadline": Contradiction(  # S2-36 against S4-55, S5-36
+    # Postmortem deadline
+    "postmortem deadline": Contradiction(
         "deadlines_disagree",
         "checklists: [{title: After, items: [{text: Conduct the incident review., due_business_days: 3}]}]",
         ("due_business_days: 3", "due_minutes: 1440"),
@@ -124,41 +121,41 @@ CASES = {
             "checklists: [{title: After, items: [{text: Hold the post-mortem meeting., due_minutes: 1440}]}]"
         ),
     ),
-    # C8: claiming no data loss after a restore
-    "C8 claim": Contradiction(  # S5-39 against S4-35, S4-40
+    # Claiming no data loss after a restore
+    "data loss claim": Contradiction(
         "denies_loss",
         RESTORE_POINT_INPUT + "messages: [{name: Resolved, audience: public, text: No data was lost along the way.}]",
         ("No data was lost along the way.", "What was written after the restore point is missing."),
         steps=RESTORE_STEPS,
     ),
-    # C9: recent orders, after a restore
-    "C9 orders": Contradiction(  # S4-43 against S4-40
+    # Recent orders, after a restore
+    "recent orders": Contradiction(
         "looks_past_the_restore",
         RESTORE_POINT_INPUT + "checklists: [{title: Verify the data, items: [Recent orders are present.]}]",
         ("Recent orders are", "The latest orders before the restore point are"),
         steps=RESTORE_STEPS,
     ),
-    # C10: reverting commits
-    "C10 manual": Contradiction(  # S3-23 against S5-17
+    # Reverting commits
+    "revert, manual": Contradiction(
         "forced_push",
         "approvals: {all_of: [team-lead]}",
         ("git reset --hard and git push --force.", "git revert and git push."),
         steps="\n  - {name: Take the release back, human: Run git reset --hard and git push --force.}" + ROLLBACK_STEPS,
     ),
-    "C10 automated": Contradiction(  # S3-23 against S5-17
+    "revert, automated": Contradiction(
         "forced_push",
         "approvals: {all_of: [team-lead]}",
         ("code.reset_branch, with: {commit", "code.revert_pull_request, with: {pull_request"),
         steps='\n  - {name: Take it back, use: code.reset_branch, with: {commit: "{target.commit}"}}' + ROLLBACK_STEPS,
     ),
-    # C11: "rollback" that is a promotion
-    "C11 automated": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
+    # "rollback" that is a promotion
+    "promotion, automated": Contradiction(
         "promoted_back",
         "approvals: {all_of: [team-lead]}",
         ("hosting.promote", "hosting.rollback"),
         steps=ROLLBACK_STEPS.replace("hosting.rollback", "hosting.promote"),
     ),
-    "C11 manual": Contradiction(  # S3-18, S4-21 against S1-22, S2-18
+    "promotion, manual": Contradiction(
         "promoted_back",
         "approvals: {all_of: [team-lead]}",
         ("Click Promote to Production.", "Click Instant Rollback."),
@@ -189,7 +186,3 @@ def test_contradiction_is_detected_until_repaired(case: Contradiction) -> None:
     # `repair` is (old text, new text).
     assert case.repair[0] in text
     assert get_lint_codes(text.replace(*case.repair), case) == set()
-
-
-def test_all_eleven_contradictions_are_covered() -> None:
-    assert {name.split()[0] for name in CASES} == {f"C{number}" for number in range(1, 12)}

@@ -1,4 +1,4 @@
-"""The decision matrix matches the teams' procedures and reports its own contradictions."""
+"""The decision matrix recommends a severity and a playbook, and reports its own contradictions."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from apps.playbooks.matrix.matrix import (
     rules_overlap,
 )
 from apps.playbooks.shipped import load_built_in
-from tests.playbooks.matrices import DERRIMUT, PARTPULSE, PULSE, parse_matrix
+from tests.playbooks.matrices import ANY_CRITERION, BY_AFFECTED_USERS, BY_SYMPTOM, parse_matrix
 
 THIS, HOTFIX, LATER = Recommendation.THIS, Recommendation.HOTFIX, Recommendation.LATER
 
@@ -41,8 +41,8 @@ THIS, HOTFIX, LATER = Recommendation.THIS, Recommendation.HOTFIX, Recommendation
         ("errors", 10, "", set(), set()),  # not above ten, so no row matches
     ],
 )
-def test_derrimut_matrix_maps_symptoms_to_severity_and_playbook(symptom, percent, severity, remedies, playbooks):
-    verdict = assess(parse_matrix(*DERRIMUT), Symptoms(Symptom(symptom), percent))
+def test_matrix_maps_symptoms_to_severity_and_playbook(symptom, percent, severity, remedies, playbooks):
+    verdict = assess(parse_matrix(*BY_SYMPTOM), Symptoms(Symptom(symptom), percent))
     assert (verdict.severity, verdict.recommendations, verdict.playbooks) == (severity, remedies, playbooks)
     assert not verdict.conflicts
 
@@ -57,8 +57,8 @@ def test_derrimut_matrix_maps_symptoms_to_severity_and_playbook(symptom, percent
         (None, "", None, set()),
     ],
 )
-def test_pulse_matrix_maps_affected_users_to_severity(percent, severity, minutes, remedies):
-    verdict = assess(parse_matrix(*PULSE), Symptoms(Symptom.ERRORS, percent))
+def test_matrix_maps_affected_users_to_severity(percent, severity, minutes, remedies):
+    verdict = assess(parse_matrix(*BY_AFFECTED_USERS), Symptoms(Symptom.ERRORS, percent))
     assert (verdict.severity, verdict.respond_minutes, verdict.recommendations) == (severity, minutes, remedies)
     # Without a percentage, none of the four rules can be evaluated.
     assert verdict.undetermined_count == (4 if percent is None else 0)
@@ -77,8 +77,8 @@ def test_pulse_matrix_maps_affected_users_to_severity(percent, severity, minutes
         (Symptoms(Symptom.FEATURE, 5, fix_minutes=240, workaround=True), False),
     ],
 )
-def test_partpulse_rolls_back_if_any_criterion_is_met(symptoms, rolls_back):
-    assert bool(assess(parse_matrix(*PARTPULSE), symptoms).playbooks) is rolls_back
+def test_matrix_recommends_rollback_if_any_criterion_is_met(symptoms, rolls_back):
+    assert bool(assess(parse_matrix(*ANY_CRITERION), symptoms).playbooks) is rolls_back
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_partpulse_rolls_back_if_any_criterion_is_met(symptoms, rolls_back):
         ("partpulse", Symptoms(Symptom.FEATURE, percent=5, fix_minutes=240, workaround=True), "", set()),
     ],
 )
-def test_shipped_playbooks_match_team_procedure(team, symptoms, severity, playbooks):
+def test_built_in_playbooks_recommend_severity_and_playbook(team, symptoms, severity, playbooks):
     team_rows = build_matrix(
         playbook.definition for playbook in load_built_in() if team in playbook.definition.fits.organisations
     )
@@ -118,7 +118,7 @@ def test_shipped_playbooks_match_team_procedure(team, symptoms, severity, playbo
 
 
 def test_strictest_conflicting_row_wins_and_conflict_is_reported():
-    verdict = assess(parse_matrix(*DERRIMUT, *PULSE), Symptoms(Symptom.SLOW, 60))
+    verdict = assess(parse_matrix(*BY_SYMPTOM, *BY_AFFECTED_USERS), Symptoms(Symptom.SLOW, 60))
     assert (verdict.severity, verdict.deciding_row.rule.issue) == ("P0", "Critical")
     assert {(conflict.stricter.rule.issue, conflict.milder.rule.issue) for conflict in verdict.conflicts} == {
         ("Critical", "Performance degradation")
@@ -126,17 +126,17 @@ def test_strictest_conflicting_row_wins_and_conflict_is_reported():
 
 
 def test_row_records_its_source_line():
-    row = next(row for row in parse_matrix(*DERRIMUT) if row.rule.issue == "Site completely down")
+    row = next(row for row in parse_matrix(*BY_SYMPTOM) if row.rule.issue == "Site completely down")
     assert (row.slug, row.rule.line) == ("vercel-rollback", 5)
 
 
-def test_team_matrices_have_no_internal_conflicts():
-    for texts in (DERRIMUT, PULSE, PARTPULSE):
+def test_sample_matrices_have_no_internal_conflicts():
+    for texts in (BY_SYMPTOM, BY_AFFECTED_USERS, ANY_CRITERION):
         assert find_conflicts(parse_matrix(*texts)) == []
     # Control: a copy that downgrades every P1 rule conflicts with the original.
-    conflicting_text = DERRIMUT[0].replace("slug: vercel", "slug: other").replace("severity: P1", "severity: P2")
+    conflicting_text = BY_SYMPTOM[0].replace("slug: vercel", "slug: other").replace("severity: P1", "severity: P2")
     assert {
-        conflict.stricter.rule.issue for conflict in find_conflicts(parse_matrix(DERRIMUT[0], conflicting_text))
+        conflict.stricter.rule.issue for conflict in find_conflicts(parse_matrix(BY_SYMPTOM[0], conflicting_text))
     } == {
         "Error rate >10%",
         "Major feature broken",
@@ -194,8 +194,8 @@ def test_exception_overrides_general_rule_and_unreachable_milder_row_conflicts(b
 
 
 def test_matrix_lists_percentage_thresholds():
-    assert get_percent_boundaries(parse_matrix(*PULSE)) == (1, 10, 50, 100)
-    assert get_percent_boundaries(parse_matrix(*PARTPULSE)) == (25, 100)
+    assert get_percent_boundaries(parse_matrix(*BY_AFFECTED_USERS)) == (1, 10, 50, 100)
+    assert get_percent_boundaries(parse_matrix(*ANY_CRITERION)) == (25, 100)
     assert get_percent_boundaries([]) == (1, 10, 50, 100)  # the defaults
 
 

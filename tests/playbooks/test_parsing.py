@@ -71,7 +71,7 @@ def test_every_field_is_parsed():
     assert playbook.steps[1].check.contains == '{"ok": {"deep": true}}'
     assert playbook.checklists[0].items[1].id == "tokens"
     assert playbook.message("Public").subject == "Sorry"
-    assert playbook.links[0] == Link("Release checklist 18-01")
+    assert playbook.links[0] == Link("Release checklist")
     assert playbook.decisions[0].wrong == (Symptom.OUTAGE, Symptom.SIGN_IN)
     assert playbook.recovery is not None
     assert playbook.recovery.reach is RollbackScope.DATA

@@ -1,4 +1,4 @@
-"""The built-in playbooks parse, pass the linter and match the teams' procedures."""
+"""The built-in playbooks parse, pass the linter and apply to the right organisations."""
 
 from dataclasses import replace
 
@@ -47,7 +47,7 @@ def test_every_playbook_is_shipped_to_a_team():
     assert {playbook.definition.slug for team in TEAMS for playbook in list_team_playbooks(team)} == set(BY_SLUG)
 
 
-def test_portal_rollback_follows_team_procedure():
+def test_portal_release_rollback_steps_approvers_and_targets():
     playbook = BY_SLUG["portal-release-rollback"].definition
     uses = [step.use if isinstance(step, ActionStep) else "check" for step in playbook.steps]
     assert uses == [
