@@ -13,7 +13,6 @@ import yaml
 from django.core.management import get_commands
 
 from apps.playbooks.file_format import parser, schema
-from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
 from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
 from rollback_portal.client.command_line import COMMANDS as REMOTE_COMMANDS
 from rollback_portal.environment import DEPRECATED_NAMES
@@ -127,24 +126,6 @@ def test_referenced_commands_exist(path: Path) -> None:
 
 
 # --- providers, events, operations -----------------------------------------------------------------------------------
-
-
-def test_every_provider_and_action_is_documented() -> None:
-    documented = {
-        find_code_spans(cells[0])[0]: cells[1]
-        for cells in parse_table_rows(get_section(read_document("configure/connect-a-provider.md"), "Providers"))
-    }
-    folders = {slug: path.removesuffix(".provider").replace(".", "/") for slug, path in BUILT_IN_PROVIDERS.items()}
-    assert documented == {
-        slug: f"[{get_provider(slug).name}](../../{folder}/README.md)" for slug, folder in folders.items()
-    }
-    undocumented = [
-        f"{folder}/README.md: {action.name}"
-        for slug, folder in folders.items()
-        for action in get_provider(slug).actions
-        if f"`{action.name}(" not in (ROOT / folder / "README.md").read_text()
-    ]
-    assert undocumented == []
 
 
 @pytest.mark.parametrize("table", GENERATED_TABLES, ids=lambda table: f"{table.document}:{table.marker}")

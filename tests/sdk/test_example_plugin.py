@@ -1,6 +1,5 @@
 """The example plugin in docs/examples, installed with pip and loaded from its entry point."""
 
-import re
 import runpy
 import sys
 from collections.abc import Iterator
@@ -17,7 +16,6 @@ from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host_polling
 from apps.timeline.audit_log import SYSTEM
 from tests.adapters.support.example_plugin import EXAMPLE, installed_example
-from tests.conventions.sources import read_document
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, scenario
 
 __all__ = ["installed_example", "scenario"]
@@ -64,9 +62,3 @@ def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scena
     assert run.state == "succeeded", [(step.state, step.message) for step in run.steps.all()]
     assert (acme_api.live, acme_api.write_count) == ("rel-1", 1)
     assert host_polling.poll_now(environment).live == target
-
-
-@pytest.mark.parametrize("name", ["pyproject.toml", "acme_provider.py"])
-def test_guide_shows_current_example(name: str) -> None:
-    guide = read_document("architecture/writing-a-provider.md")
-    assert (EXAMPLE / name).read_text() in re.findall(r"^```\w+\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL)

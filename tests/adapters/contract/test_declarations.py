@@ -1,7 +1,5 @@
 """Consistency of each provider's declarations, on which forms and plans depend."""
 
-from pathlib import Path
-
 import pytest
 
 from apps.providers import registry
@@ -62,15 +60,6 @@ def test_provider_with_checks_implements_examine(provider: Provider) -> None:
     for check in provider.checks:
         # Only a metric check may declare a resolution.
         assert bool(check.resolution_seconds) <= check.is_metric, check.name
-
-
-@each_provider
-def test_readme_documents_every_declaration(provider: Provider) -> None:
-    folder = registry.BUILT_IN_PROVIDERS[provider.slug].removesuffix(".provider").replace(".", "/")
-    text = (Path(__file__).resolve().parents[3] / folder / "README.md").read_text()
-    names = [field.alias or field.name for field in (*provider.settings, *provider.credentials)]
-    names += [declaration.name for declaration in (*provider.actions, *provider.checks)]
-    assert [name for name in names if f"`{name}" not in text] == []
 
 
 @each_provider

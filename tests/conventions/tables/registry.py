@@ -7,7 +7,9 @@ from tests.conventions.tables import (
     events,
     metrics,
     playbooks,
+    providers,
     recognised_commands,
+    sdk,
     settings,
 )
 
@@ -18,6 +20,8 @@ GENERATED_TABLES = (
     *events.TABLES,
     *metrics.TABLES,
     *playbooks.TABLES,
+    *providers.TABLES,
     *recognised_commands.TABLES,
+    *sdk.TABLES,
     *settings.TABLES,
 )
