@@ -57,7 +57,7 @@ def test_every_threat_row_is_covered_or_exempt() -> None:
 
 
 def test_security_doc_references_existing_tests() -> None:
-    test_ids = set(re.findall(r"tests/[\w/]+\.py::test_\w+", read_document("reference/security.md")))
+    test_ids = set(re.findall(r"tests/[\w/]+\.py::test_\w+", read_document("architecture/security-controls.md")))
     assert len(test_ids) > 10
     assert [test_id for test_id in sorted(test_ids) if not _is_existing_test(test_id)] == []
 
