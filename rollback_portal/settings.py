@@ -95,6 +95,7 @@ INSTALLED_APPS = [
     "apps.health",
     "apps.releases",
     "apps.playbooks",
+    "apps.runbook_import",
     "apps.incidents",
     "apps.checks",
     "apps.databases",

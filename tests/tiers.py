@@ -65,7 +65,7 @@ ALL_ONLY_PATHS = (
     "tests/detection/test_large_alert_groups.py",
     "tests/detection/verification",
     "tests/images",
-    "tests/playbooks/documents",
+    "tests/runbook_import",
     "tests/sdk/catalogue",
     "tests/simulators",
 )

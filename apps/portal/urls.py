@@ -38,6 +38,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.approvals.rule_urls")),
     path("", include("apps.deployments.urls")),
     path("", include("apps.releases.urls")),
+    path("playbooks/documents/", include("apps.runbook_import.urls")),  # before playbooks/<slug>/
     path("", include("apps.playbooks.urls")),
     path("", include("apps.dashboard.urls")),
     path("", include("apps.checklists.urls")),

@@ -3,7 +3,7 @@
 EXEMPT_NAMES: dict[str, set[str]] = {
     # Enum members named after their stored or released value.
     "apps/drills/models.py": {"TROUBLE"},
-    "apps/playbooks/documents/line_report.py": {"KEPT"},
+    "apps/runbook_import/line_report.py": {"KEPT"},
     "apps/rollbacks/states.py": {"ASKED"},
     # Attributes named after their key in stored JSON.
     "apps/approvals/rules/evaluation.py": {"because"},

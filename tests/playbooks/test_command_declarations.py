@@ -15,8 +15,6 @@ from apps.playbooks.commands.invocations import split_invocations
 from apps.playbooks.commands.matching import iter_matches, list_declarations
 from apps.playbooks.commands.offers import find_offers
 from apps.playbooks.commands.requested import is_offer_key
-from apps.playbooks.documents.import_document import import_document
-from apps.playbooks.documents.line_report import LineOutcome
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.printing.fallbacks import (
@@ -27,6 +25,8 @@ from apps.playbooks.printing.fallbacks import (
 )
 from apps.playbooks.printing.runbook import to_markdown
 from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
+from apps.runbook_import.importer import import_document
+from apps.runbook_import.line_report import LineOutcome
 from rollback_portal.distribution import ROOT
 from rollback_portal.sdk import CommandLine
 from tests.accounts.factories import PersonFactory, RoleFactory

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from apps.playbooks import document_import
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Revision
-from tests.playbooks.documents.laundry import NOTES, RUNBOOK
+from apps.runbook_import import lifecycle
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.in_browser import PLAYBOOK_URL, VIEWPORT_SIZES, base_url, browser, sign_in
+from tests.runbook_import.laundry import NOTES, RUNBOOK
 
 __all__ = ["base_url", "browser"]
 
@@ -54,7 +54,7 @@ def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
 
 def test_import_can_be_corrected_on_phone_without_javascript(browser, base_url, rae):
     text = b"# Shop rollback\n1. Clear it: `redis-cli flushdb`\n2. We sell bread.\n"
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=text)
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text)
     page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"/playbooks/documents/{document.pk}/")
     page.get_by_label("Service", exact=True).select_option(label="Any service")
@@ -70,7 +70,7 @@ def test_import_can_be_corrected_on_phone_without_javascript(browser, base_url, 
 
 
 def test_quick_import_choices_are_saved_in_order_and_a_rejected_one_is_reset(browser, base_url, rae):
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
     page = sign_in(browser, base_url, rae)
     page.goto(f"/playbooks/documents/{document.pk}/")
     held_requests = []

@@ -51,7 +51,6 @@ from apps.incidents.models import Incident
 from apps.notifications.models import ChatAccount, Device, Notification
 from apps.paging.lifecycle import PageCause, build_page
 from apps.playbooks import lifecycle as playbooks
-from apps.playbooks.document_import import create_from_upload
 from apps.playbooks.models import Playbook, Revision
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.providers.runners.lifecycle import create_runner
@@ -59,6 +58,7 @@ from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.runbook_import.lifecycle import create_from_upload
 from apps.status_pages.maintenance.publishing import Announcement, publish
 from apps.status_pages.models import Component, PendingUpdate, Subscription
 from apps.status_pages.status_page import shared_links

@@ -9,16 +9,7 @@ from pydantic import Field
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
-from apps.playbooks import (
-    document_drafts,
-    document_import,
-    library,
-    lifecycle,
-    permissions,
-    review,
-    upkeep,
-)
-from apps.playbooks.api.documents import DocumentResponse
+from apps.playbooks import library, lifecycle, permissions, review, upkeep
 from apps.playbooks.api.schemas import (
     PlaybookDetailResponse,
     PlaybookFinding,
@@ -35,6 +26,9 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.publication import Justifications
 from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.runbook_import import lifecycle as document_import
+from apps.runbook_import import stored_drafts
+from apps.runbook_import.api import DocumentResponse
 
 router = Router(tags=["playbooks"])
 JSON_TYPES = {"application/json", "text/json"}
@@ -105,7 +99,7 @@ def create_draft(request: Request) -> Status[CreatedDraftResponse]:
     permissions.may_edit(person, request.organisation).raise_if_denied()  # before any validation error is revealed
     if _get_content_type(request) in MARKDOWN_TYPES:
         document = document_import.create_from_upload(request.organisation, by=person, data=_read_body(request))
-        first_draft = document_drafts.list_drafts(document)[0]
+        first_draft = stored_drafts.list_drafts(document)[0]
         response = CreatedDraftResponse.from_model(first_draft)
         response.document = DocumentResponse.from_model(document, person)
         return Status(201, response)

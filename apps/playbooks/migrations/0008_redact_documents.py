@@ -1,6 +1,6 @@
 """Redacts secrets from stored documents. Lines keep their numbers, because reports and choices refer to them.
 
-The decoding and the patterns are a frozen copy of those in `apps.playbooks.documents`.
+The decoding and the patterns are a frozen copy of those in `apps.runbook_import`.
 """
 
 import codecs

@@ -53,7 +53,6 @@ from apps.incidents.api.terms import router as terms
 from apps.metrics.api import router as metrics
 from apps.metrics.segregation_of_duties.api import router as segregation_of_duties
 from apps.paging.api import router as pages
-from apps.playbooks.api.documents import router as documents
 from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
@@ -74,6 +73,7 @@ from apps.rollbacks.api.groups import router as rollback_groups
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.schema import router as schema
 from apps.rollbacks.api.steps import router as steps
+from apps.runbook_import.api import router as documents
 from apps.status_pages.api.links import router as links
 from apps.status_pages.api.maintenance import router as maintenance
 from apps.status_pages.api.public_page import router as status_page

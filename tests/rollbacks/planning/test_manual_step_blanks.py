@@ -6,9 +6,9 @@ import html
 import json
 
 from apps.deployments.models import Deployment
-from apps.playbooks.documents.placeholders import BlankConverter
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
+from apps.runbook_import.extraction.placeholders import BlankConverter
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario
 

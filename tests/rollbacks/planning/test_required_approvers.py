@@ -17,12 +17,12 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.demo.team_rules import TEAM_RULES
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle as incidents
-from apps.playbooks.documents.import_document import import_document
 from apps.playbooks.file_format.writer import to_yaml
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
+from apps.runbook_import.importer import import_document
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

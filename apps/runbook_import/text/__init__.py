@@ -1,0 +1,1 @@
+"""Turns an upload into clean lines and Markdown blocks."""
