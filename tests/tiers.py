@@ -40,6 +40,7 @@ DEFAULT_PATHS = (
     "tests/postmortems/test_lifecycle.py",
     "tests/readiness/test_evaluation.py",
     "tests/rollbacks/advice",
+    "tests/runbook_import/test_upload.py",
     "tests/rollbacks/test_api.py",
 )
 # In-process tests that `bin/test` leaves to `--all`, to stay within its time budget.

@@ -1,10 +1,8 @@
 """Imports a Markdown runbook as draft playbooks.
 
-The import pipeline: `source` (decode bytes) → `passwords` (mask secrets) → `preprocess` (front matter and HTML) →
-`blocks` → `sections` (the outline) → `structure` (a role for each section, or a question) → `procedures` (one for each
-alternative) → `classifier` (steps and guidance) → `drafts` → `coverage` (a question for what no draft has) →
-`import_document` (playbooks, and a `line_report` that accounts for every line). The result is a pure function of the
-document and the author's `choices`.
+`importer` runs the pipeline: `text` (lines and blocks, without secrets) → `outline` (sections, their roles and the
+procedures) → `extraction` (steps and guidance) → `line_report`, which accounts for every line. The result is a pure
+function of the document and the author's choices. `lifecycle` stores it as a `playbooks.Document` with its drafts.
 
 `printed` parses a runbook from `apps.playbooks.printing` back into exactly the same playbook.
 """

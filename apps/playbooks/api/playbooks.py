@@ -8,8 +8,11 @@ from pydantic import Field
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library, lifecycle, permissions, review, upkeep
+from apps.playbooks.api.bodies import (
+    OPENAPI_REQUEST_BODY,
+    read_body_as_yaml,
+)
 from apps.playbooks.api.schemas import (
     PlaybookDetailResponse,
     PlaybookFinding,
@@ -19,30 +22,12 @@ from apps.playbooks.api.schemas import (
     SubmittedRevisionResponse,
 )
 from apps.playbooks.file_format import writer
-from apps.playbooks.file_format.parser import parse_json_text
 from apps.playbooks.linter.linter import build_report
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook
 from apps.playbooks.publication import Justifications
-from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError
-from apps.runbook_import import lifecycle as document_import
-from apps.runbook_import import stored_drafts
-from apps.runbook_import.api import DocumentResponse
 
 router = Router(tags=["playbooks"])
-JSON_TYPES = {"application/json", "text/json"}
-MARKDOWN_TYPES = {"text/markdown", "text/x-markdown"}
-OPENAPI_REQUEST_BODY = {
-    "requestBody": {
-        "required": True,
-        "content": {
-            "application/yaml": {"schema": {"type": "string"}},
-            "application/json": {"schema": {"type": "object"}},
-            "text/markdown": {"schema": {"type": "string"}},
-        },
-    }
-}
 
 
 class PublicationRequest(rest_api.Body):
@@ -63,14 +48,6 @@ class RetirementRequest(rest_api.Body):
     reason: str
 
 
-class CreatedDraftResponse(RevisionResponse):
-    """A new draft."""
-
-    document: DocumentResponse | None = Field(
-        None, exclude_if=lambda document: document is None, description="Present only if the body was Markdown."
-    )
-
-
 @router.get("/playbooks", response=rest_api.Page[PlaybookResponse], summary="List playbooks")
 def list_playbooks(request: Request, listing: Query[rest_api.Listing]) -> rest_api.Page[PlaybookResponse]:
     """Returns the organisation's playbooks, oldest first."""
@@ -80,31 +57,6 @@ def list_playbooks(request: Request, listing: Query[rest_api.Listing]) -> rest_a
     )
     page_rows, cursor = rest_api.get_keyset_page(request, playbooks)
     return rest_api.Page(items=PlaybookResponse.from_models(page_rows), next=cursor)
-
-
-@router.post(
-    "/playbooks",
-    response={201: CreatedDraftResponse},
-    openapi_extra=OPENAPI_REQUEST_BODY,
-    summary="Create a draft from YAML, JSON or Markdown",
-)
-@rest_api.idempotent
-def create_draft(request: Request) -> Status[CreatedDraftResponse]:
-    """Stores the body as a new draft revision; the first draft creates the playbook. A 422 lists every invalid line.
-
-    A Markdown document becomes one draft per procedure. The response is the first draft, with a `document` field.
-    """
-    rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    person = rest_api.require_person(request)
-    permissions.may_edit(person, request.organisation).raise_if_denied()  # before any validation error is revealed
-    if _get_content_type(request) in MARKDOWN_TYPES:
-        document = document_import.create_from_upload(request.organisation, by=person, data=_read_body(request))
-        first_draft = stored_drafts.list_drafts(document)[0]
-        response = CreatedDraftResponse.from_model(first_draft)
-        response.document = DocumentResponse.from_model(document, person)
-        return Status(201, response)
-    revision = lifecycle.create_draft(request.organisation, by=person, content=_read_body_as_yaml(request))
-    return Status(201, CreatedDraftResponse.from_model(revision))
 
 
 @router.post(
@@ -120,7 +72,7 @@ def create_findings(request: Request) -> PlaybookFindingsResponse:
     """
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
-    _, definition = lifecycle.parse_content(_read_body_as_yaml(request))
+    _, definition = lifecycle.parse_content(read_body_as_yaml(request))
     lint_report = build_report(definition, library.build_catalogue(request.organisation.pk))
     findings = [PlaybookFinding.model_validate(finding) for finding in lint_report.findings]
     return PlaybookFindingsResponse(findings=findings, publishable=not lint_report.errors)
@@ -215,29 +167,3 @@ def create_confirmation(request: Request, slug: str) -> Status[PlaybookResponse]
 
 def _get_playbook_or_404(request: Request, slug: str) -> Playbook:
     return rest_api.get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
-
-
-def _get_content_type(request: Request) -> str:
-    return (request.content_type or "").lower()
-
-
-def _read_body(request: Request) -> bytes:
-    # Check the header first: reading a very large body would fail with the message of the general 1 MB limit.
-    declared_length = int(request.META.get("CONTENT_LENGTH") or 0)
-    if declared_length > MAX_PLAYBOOK_BYTES or len(request.body) > MAX_PLAYBOOK_BYTES:
-        raise rest_api.BodyTooLargeError("The playbook exceeds the 256 KB limit. Nothing was saved.")
-    return request.body
-
-
-def _read_body_as_yaml(request: Request) -> str:
-    """Return the body as YAML text, converting it from JSON if needed. Raises if it is too large or invalid."""
-    body = _read_body(request)
-    if _get_content_type(request) in JSON_TYPES:
-        try:
-            return writer.to_yaml(parse_json_text(body))
-        except InvalidPlaybookError as parse_error:
-            raise lifecycle.build_parse_error(parse_error) from parse_error
-    try:
-        return body.decode("utf-8")
-    except UnicodeDecodeError as error:
-        raise InvalidInputError("The request body must be valid UTF-8. Nothing was saved.", code="malformed") from error

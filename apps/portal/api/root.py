@@ -73,7 +73,7 @@ from apps.rollbacks.api.groups import router as rollback_groups
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.schema import router as schema
 from apps.rollbacks.api.steps import router as steps
-from apps.runbook_import.api import router as documents
+from apps.runbook_import.api.documents import router as documents
 from apps.status_pages.api.links import router as links
 from apps.status_pages.api.maintenance import router as maintenance
 from apps.status_pages.api.public_page import router as status_page
