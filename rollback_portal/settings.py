@@ -88,6 +88,8 @@ INSTALLED_APPS = [
     "allauth.usersessions",
     "apps.timeline",
     "apps.accounts",
+    "apps.web",
+    "apps.people",
     "apps.providers",
     "apps.approvals",
     "apps.deployments",
@@ -128,14 +130,14 @@ MIDDLEWARE = [
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
-    "apps.accounts.middleware.PersonMiddleware",
+    "apps.web.middleware.PersonMiddleware",
     "django.contrib.auth.middleware.LoginRequiredMiddleware",
-    "apps.accounts.sign_in.session_policy.SessionPolicyMiddleware",
+    "apps.people.sign_in.session_policy.SessionPolicyMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "django_htmx.middleware.HtmxMiddleware",
     "allauth.account.middleware.AccountMiddleware",
-    "apps.accounts.middleware.ApplicationErrorMiddleware",
+    "apps.web.middleware.ApplicationErrorMiddleware",
 ]
 ROOT_URLCONF = "apps.portal.urls"
 # Workers and management commands turn this off. They only link to pages, and the REST and MCP APIs are slow to import.
@@ -214,7 +216,7 @@ AUTH_USER_MODEL = "accounts.User"
 AUTHENTICATION_BACKENDS = [
     "django.contrib.auth.backends.ModelBackend",
     "allauth.account.auth_backends.AuthenticationBackend",
-    "apps.accounts.sign_in.backends.SharedEmailBackend",
+    "apps.people.sign_in.backends.SharedEmailBackend",
     "guardian.backends.ObjectPermissionBackend",
 ]
 GUARDIAN_MONKEY_PATCH_USER = False
@@ -230,7 +232,7 @@ ACCOUNT_LOGIN_METHODS = {"email"}
 ACCOUNT_SIGNUP_FIELDS = ["email*", "password1*"]
 ACCOUNT_USER_MODEL_USERNAME_FIELD = None
 ACCOUNT_EMAIL_VERIFICATION = "none"
-ACCOUNT_ADAPTER = "apps.accounts.sign_in.allauth_adapter.AccountAdapter"
+ACCOUNT_ADAPTER = "apps.people.sign_in.allauth_adapter.AccountAdapter"
 ACCOUNT_REAUTHENTICATION_TIMEOUT = 300  # seconds; a vote needs a sign-in this recent
 ACCOUNT_RATE_LIMITS = {
     "login": "120/m/ip",

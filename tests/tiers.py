@@ -50,7 +50,7 @@ ALL_ONLY_PATHS = (
     "tests/drills/unattended",
     "tests/rollbacks",
     # Sweeps over every page, provider or input.
-    "tests/accounts/scim/test_protocol.py",
+    "tests/people/scim/test_protocol.py",
     "tests/accounts/test_visibility.py",
     "tests/conventions/test_default_tier.py",
     "tests/conventions/test_linear_time_parsing.py",

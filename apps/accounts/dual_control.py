@@ -16,7 +16,6 @@ from uuid import UUID
 
 from django.db.models import Model
 
-from apps.accounts.actors import Actor
 from apps.accounts.baseline_entries import Selector
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import (
@@ -30,6 +29,7 @@ from apps.accounts.permission_codes import (
     PUBLISH_PLAYBOOKS,
     QUERY_DATABASES,
 )
+from apps.accounts.permissions.actors import Actor
 from apps.core.discovery import Registry
 from apps.core.exceptions import ForbiddenError
 from apps.core.hooks import RequiredHook

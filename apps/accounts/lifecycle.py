@@ -11,8 +11,8 @@ from django.db import IntegrityError, transaction
 from django.db.models import Model
 from django.utils import timezone
 
-from apps.accounts import grants, membership, sessions
-from apps.accounts.actors import Actor, Principal
+from apps.accounts import grants, membership
+from apps.accounts.authentication import sessions
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, record_change, request_second_approval
 from apps.accounts.events import (
@@ -29,7 +29,8 @@ from apps.accounts.events import (
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleAssignment, User
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import clear_permission_cache, may
+from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions.checks import clear_permission_cache, may
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone

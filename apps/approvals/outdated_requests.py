@@ -11,8 +11,8 @@ from uuid import UUID
 from django.db import OperationalError, connection, transaction
 from django.db.models import QuerySet
 
+from apps.accounts.authentication.sessions import CredentialRevocation
 from apps.accounts.models import Organisation, Person
-from apps.accounts.sessions import CredentialRevocation
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation

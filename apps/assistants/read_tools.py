@@ -12,12 +12,8 @@ from django.urls import reverse
 from django.utils import timezone
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.search import api as search_api
-from apps.accounts.search.registry import ResultKind
+from apps.accounts.permissions.checks import may
 from apps.assistants import references
 from apps.assistants.references import Arguments, EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import PAGE_SIZE, Fields, select_fields
@@ -47,6 +43,10 @@ from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import ComparisonStatus
 from apps.timeline.entries import MAX_SEQ
 from apps.timeline.event_kinds import list_verbose_kinds
+from apps.web import rest_api
+from apps.web.requests import Request
+from apps.web.search import api as search_api
+from apps.web.search.registry import ResultKind
 
 INCIDENT_FIELDS = ("reference", "title", "severity", "state", "service", "environment", "started_at", "html_url")
 INCIDENT_DETAILS = ("summary", "resolved_at", "externally_visible", "commander", "environments", "suspects")

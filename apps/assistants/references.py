@@ -8,8 +8,6 @@ from typing import TypeVar
 from django.db.models import Model, Q, QuerySet
 from pydantic import ConfigDict, Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.deployments.models import Environment, Service
 from apps.incidents import scope
@@ -20,6 +18,8 @@ from apps.playbooks.models import Playbook, Revision
 from apps.rollbacks import proposals
 from apps.rollbacks.api.rollbacks import require_published_revision
 from apps.rollbacks.planning.available_playbooks import select_only_applicable
+from apps.web import rest_api
+from apps.web.requests import Request
 
 ModelT = TypeVar("ModelT", bound=Model)
 MAX_SUGGESTIONS = 20

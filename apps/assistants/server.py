@@ -16,10 +16,10 @@ from mcp import MCPError, types
 from mcp.server.lowlevel.server import Server
 from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.assistants.tools import TOOLS, call_tool
 from apps.core.exceptions import InvalidInputError
+from apps.web import rest_api
+from apps.web.requests import Request
 
 INSTRUCTIONS = (
     "Rollback Portal tracks incidents and releases, and rolls back after people approve. Start with list_incidents or "

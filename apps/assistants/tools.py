@@ -9,13 +9,13 @@ from typing import Any, cast, get_type_hints
 from django.db import DatabaseError
 from pydantic import ValidationError
 
-from apps.accounts import rest_api
-from apps.accounts.middleware import record_denial, translate_write_conflict
-from apps.accounts.requests import Request
 from apps.assistants import read_tools, write_tools
 from apps.assistants.results import Fields, ToolResult, build_result
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import attribute_to_assistant
+from apps.web import rest_api
+from apps.web.middleware import record_denial, translate_write_conflict
+from apps.web.requests import Request
 
 
 @dataclass(frozen=True)

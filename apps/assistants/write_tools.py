@@ -11,10 +11,8 @@ from django.db import transaction
 from django.db.models import F, Q
 from pydantic import Field
 
-from apps.accounts import double_submit
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.assistants import references
 from apps.assistants.read_tools import INCIDENT_FIELDS, describe_rollback
 from apps.assistants.references import EnvironmentArguments, IncidentArguments, PlanArguments
@@ -35,6 +33,8 @@ from apps.rollbacks import declaration, proposals
 from apps.rollbacks.models import Rollback, RollbackQuerySet
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.web import double_submit
+from apps.web.requests import Request
 
 
 class NoteArguments(IncidentArguments):

@@ -16,10 +16,10 @@ from django.core import signing
 from django.db import IntegrityError, transaction
 from django.urls import reverse
 
+from apps.accounts.authentication.sessions import CredentialRevocation
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.sessions import CredentialRevocation
+from apps.accounts.permissions.checks import may
 from apps.chat import events
 from apps.chat.models import IncidentChannel
 from apps.core.clock import database_now

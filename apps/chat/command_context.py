@@ -11,7 +11,7 @@ from django.conf import settings
 from django.db.models import F
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
 from apps.chat.models import IncidentChannel
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents.duplicates import follow_merge, raise_if_merged

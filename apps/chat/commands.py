@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from django.urls import reverse
 
-from apps.accounts import mfa_policy
+from apps.accounts.authentication import mfa_policy
 from apps.accounts.models import Person, Role
 from apps.chat import accounts, incident_forms, proposal_form, role_mentions, status
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
@@ -34,7 +34,7 @@ class Subcommand:
 
 def _describe_link(context: CommandContext) -> Message:
     text = f"This chat account is linked to {context.person.name}. You can unlink it in your profile."
-    return Message(text, buttons=(build_link_button("Open profile", reverse("accounts:profile")),))
+    return Message(text, buttons=(build_link_button("Open profile", reverse("people:profile")),))
 
 
 SUBCOMMANDS = {

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.deployments.models import EnvironmentConnection

@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE, DECLARE, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.permissions.checks import may, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.chat.command_context import CommandContext, build_link_button, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError

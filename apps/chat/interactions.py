@@ -15,7 +15,6 @@ from uuid import uuid4
 from django.db import DatabaseError
 
 from apps.accounts.events import ACTION_DENIED
-from apps.accounts.middleware import translate_write_conflict
 from apps.chat import accounts, buttons, commands, submissions, votes
 from apps.chat.command_context import RUN_COMMAND
 from apps.core.exceptions import ApplicationError, ForbiddenError
@@ -25,6 +24,7 @@ from apps.providers.connections import credentials
 from apps.providers.connections.webhooks import DeferredReply
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
+from apps.web.middleware import translate_write_conflict
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, FormSubmission, Message, SupportsChat
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind

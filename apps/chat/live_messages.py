@@ -17,7 +17,7 @@ from django.conf import settings
 from django.db.models import Case, Q, QuerySet, When
 from django.db.models.functions import Now
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.requests.self_approval import needs_no_approvers

@@ -15,7 +15,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.permissions.checks import may, may_in_any_scope
 from apps.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility

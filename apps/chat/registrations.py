@@ -1,6 +1,6 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.accounts.sessions import register_credential_revoker
+from apps.accounts.authentication.sessions import register_credential_revoker
 from apps.chat import incident_threads, interactions, role_mentions
 from apps.chat.accounts import unlink_all_accounts
 from apps.providers.connections.webhooks import hook_received

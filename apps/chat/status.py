@@ -8,8 +8,8 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.visibility import get_internal_visibility, get_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import get_internal_visibility, get_visibility
 from apps.chat import group_progress, live_messages
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import InvalidInputError

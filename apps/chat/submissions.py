@@ -19,8 +19,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts import mfa_policy
-from apps.accounts.middleware import get_person_time_zone
+from apps.accounts.authentication import mfa_policy
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.confirmation import require_confirmation
@@ -39,6 +38,7 @@ from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks import proposals
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.web.middleware import get_person_time_zone
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind

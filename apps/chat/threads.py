@@ -8,11 +8,11 @@ from uuid import UUID
 
 from django.db import transaction
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.scopes import Scope
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.scopes import Scope
 from apps.chat import events
 from apps.chat.models import LiveMessage, LiveMessageKind, MentionPolicy
 from apps.core.clock import database_now

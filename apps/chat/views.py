@@ -11,11 +11,11 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.chat import accounts
 from apps.notifications.models import ChatAccount
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 class ConfirmOwnershipForm(forms.Form):
@@ -40,7 +40,7 @@ def link_chat_account(request: Request, word: str) -> HttpResponse:
         messages.success(
             request, f"{chat_account.connection_name} account {chat_account.name} is now linked to your profile."
         )
-        return redirect(f"{reverse('accounts:profile')}#chat-accounts")
+        return redirect(f"{reverse('people:profile')}#chat-accounts")
     context = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "chat/link_chat.html", context, status=422 if form.errors else 200)
 
@@ -51,5 +51,5 @@ def unlink_chat_account(request: Request, pk: UUID) -> HttpResponse:
     chat_account = accounts.unlink_account(get_or_404(ChatAccount, request, pk=pk), by=request.person)
     messages.info(request, f"Chat account {chat_account.name} unlinked.")
     is_own = chat_account.person_id == request.person.pk
-    page_url = reverse("accounts:profile") if is_own else reverse("accounts:person", args=[chat_account.person_id])
+    page_url = reverse("people:profile") if is_own else reverse("people:person", args=[chat_account.person_id])
     return redirect(f"{page_url}#chat-accounts")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.accounts import mfa_policy
+from apps.accounts.authentication import mfa_policy
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle

@@ -9,17 +9,17 @@ from django.conf import settings
 from django.urls import reverse
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api.schemas import IncidentParticipant
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.scope import build_run_filter
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["checklists"])
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from uuid import UUID
 
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
 from apps.incidents.commitments import FollowUp

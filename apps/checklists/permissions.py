@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
 from apps.checklists.models import Item
 from apps.core.exceptions import PermissionResult
 

@@ -11,14 +11,14 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.checklists import lifecycle
 from apps.checklists.models import Item
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
 from apps.core.exceptions import NotFoundError
+from apps.web.requests import Request
 
 RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Reopen"))
 

@@ -8,8 +8,6 @@ from typing import Annotated, Any, Self
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.checks import manual_checks
 from apps.checks.monitoring_preview import PathOutcome, preview_monitoring
 from apps.deployments.api.lookup import get_environment_or_404
@@ -18,6 +16,8 @@ from apps.deployments.monitoring import MonitoringChange
 from apps.health.responses import Responder
 from apps.providers import registry
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 from rollback_portal.sdk.results import CheckResult
 
 router = Router(tags=["connections"])

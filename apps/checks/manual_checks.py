@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from django.db import transaction
 
-from apps.accounts.actors import Principal
+from apps.accounts.permissions.actors import Principal
 from apps.checks.allowed_queries import get_query_denial_reason
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions

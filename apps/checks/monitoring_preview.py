@@ -10,8 +10,8 @@ from http import HTTPStatus
 
 from django.utils import timezone
 
-from apps.accounts import attempt_counter
-from apps.accounts.actors import Principal
+from apps.accounts.authentication import attempt_counter
+from apps.accounts.permissions.actors import Principal
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import permissions, validation

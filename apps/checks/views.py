@@ -8,7 +8,6 @@ from django.shortcuts import get_object_or_404, render
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.checks.manual_checks import run_check
 from apps.checks.monitoring_preview import preview_monitoring
 from apps.deployments.models import Environment
@@ -18,6 +17,7 @@ from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers import permissions
 from apps.providers.views import connections
 from apps.providers.views.forms import ReplaceCredentialsForm, bind_check_form, call_with_form_errors
+from apps.web.requests import Request
 
 
 class MonitoringTestForm(MonitoringForm):

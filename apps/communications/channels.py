@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apps.accounts.actors import Principal
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.library import list_published

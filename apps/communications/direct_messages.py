@@ -17,8 +17,7 @@ from django.urls import reverse
 
 from apps.accounts.events import DEACTIVATION_FAILED
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.scopes import Scope, get_scope
+from apps.accounts.permissions.scopes import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
@@ -41,6 +40,7 @@ from apps.notifications.scoped_channels import find_connection, list_connections
 from apps.notifications.time_format import format_local_time
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.people.on_call import schedule
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EVENT_KINDS, EventDetails

@@ -12,7 +12,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.permissions.checks import list_roles_with_permission
 from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases

@@ -8,7 +8,7 @@ from uuid import UUID
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.checklists.commitments import list_open_items
 from apps.drills import reminders as drill_reminders
 from apps.incidents.next_step import DueItem

@@ -11,8 +11,8 @@ from django.db.models import DateTimeField, OuterRef, Subquery
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
 from apps.core.database_functions import database_function
 from apps.deployments.models import Environment
 from apps.health.models import ReleaseObservation

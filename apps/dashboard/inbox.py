@@ -15,9 +15,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE
-from apps.accounts.permissions import get_permissions
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions.checks import get_permissions
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.dashboard.due_items import list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow

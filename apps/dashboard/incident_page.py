@@ -10,7 +10,7 @@ from django.db.models import Max, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.checklists.models import Checklist
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings

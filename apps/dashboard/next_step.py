@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.deployments.models import Environment
 from apps.health.status import Health
 from apps.incidents.environment_status import get_overall_health, list_statuses

@@ -13,7 +13,7 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField, Max, OuterRef, Q, UUIDField, When
 
-from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.core.database_functions import database_function

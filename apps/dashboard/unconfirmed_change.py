@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.approvals.models import Rule
 from apps.approvals.rules.slots import expand_slots, join_names
 from apps.approvals.rules.vocabulary import IMPACTS, SEVERITIES

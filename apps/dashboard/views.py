@@ -10,11 +10,9 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
-from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
 from apps.core.list_pages import search_list
@@ -30,9 +28,11 @@ from apps.incidents.permissions import can_see_internal, may_declare
 from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.views.forms import DeclareForm
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
+from apps.people.audit_log.permissions import may_read_audit_log
 from apps.rollbacks.advice.triage_form import get_declaration_context
 from apps.status_pages.views.stakeholder_home import render_stakeholder_home
 from apps.timeline.live import stream
+from apps.web.requests import Request
 
 
 class DeclarationTriageForm(forms.Form):

@@ -13,11 +13,11 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 
-from apps.accounts.actors import Actor
 from apps.accounts.dual_control import PendingChange, SensitiveChange, request_second_approval
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE_DESTRUCTION, PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import ApplicationError, InvalidInputError, PermissionResult, deny
 from apps.databases import events
 from apps.databases.evidence import list_databases

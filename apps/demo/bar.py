@@ -9,8 +9,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
@@ -18,6 +17,7 @@ from apps.demo import access
 from apps.demo.scenarios import SCENARIOS
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, StepState
+from apps.web.requests import Request
 
 ROLE_LABELS = {
     "incident-commander": "Commander",

@@ -8,7 +8,8 @@ from django.db import connections, transaction
 from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts import grants, sessions
+from apps.accounts import grants
+from apps.accounts.authentication import sessions
 from apps.accounts.events import PERSON_DEACTIVATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.demo.teams import TEAMS

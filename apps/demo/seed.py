@@ -21,7 +21,6 @@ from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import APPROVE_RESTORES
-from apps.accounts.roles import changes
 from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import connections, practice_environment, scenarios, team_profiles
@@ -45,6 +44,7 @@ from apps.detection import alert_rules, watches
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.people.roles import changes
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable
 from apps.providers.models import Connection

@@ -9,11 +9,11 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
-from apps.accounts.on_call import rotations, working_days
 from apps.demo.profile_data import ROLE_BY_ROTATION, TEAM_PROFILES, TeamProfile
 from apps.deployments import lifecycle, reservations, service_description, windows
 from apps.deployments.models import Environment
 from apps.incidents import terms
+from apps.people.on_call import rotations, working_days
 from apps.timeline.audit_log import SYSTEM
 
 

@@ -16,18 +16,18 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts import sessions
+from apps.accounts.authentication import sessions
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request, get_user
-from apps.accounts.sign_in.allauth_adapter import get_next_url
-from apps.accounts.sign_in.views import SignInView, sign_in_with_password
+from apps.accounts.permissions.checks import may
 from apps.demo import access, bar, events, scenarios
 from apps.demo.faults import FAULT_OPTIONS, FaultControls, translate_simulator_errors
 from apps.demo.teams import TEAMS
+from apps.people.sign_in.allauth_adapter import get_next_url
+from apps.people.sign_in.views import SignInView, sign_in_with_password
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
+from apps.web.requests import Request, get_user
 
 
 class FaultForm(forms.Form):

@@ -13,8 +13,8 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.accounts.actors import Actor, Principal
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions.visibility import can_see
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.hooks import HookList
 from apps.deployments import events, permissions

@@ -10,11 +10,11 @@ from django.db import IntegrityError, transaction
 from django.db.models import Model, Q
 from django.db.models.functions import Now
 
-from apps.accounts.actors import Actor
 from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
 from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
+from apps.accounts.permissions.actors import Actor
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.matching import is_production

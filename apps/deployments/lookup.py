@@ -7,10 +7,10 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, Service
+from apps.web import rest_api
+from apps.web.requests import Request
 
 
 class RequestedScope(NamedTuple):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.approvals.rules.procedures import list_procedures
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, validation

@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments import events, permissions, validation

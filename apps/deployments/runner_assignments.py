@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.deployments.models import Environment
 from apps.providers.models import Connection, Runner
 from apps.providers.runners.allowlist import authorise_assignment

@@ -10,13 +10,13 @@ from django.db.models import BooleanField, Case, CharField, Func, QuerySet, Valu
 from django.db.models.functions import Collate, Left
 from django.urls import reverse
 
-from apps.accounts.actors import Principal
-from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import ResultKind, SearchResult, search_source
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.deployments.models import Deployment, Service
 from apps.deployments.permissions import get_release_visibility, may_see_releases
 from apps.deployments.versions import SHORT_COMMIT_LENGTH, list_spellings
+from apps.web.search.query import SearchQuery
+from apps.web.search.registry import ResultKind, SearchResult, search_source
 
 MAX_RECENT_RELEASES = 500  # searched by any word; older releases are found by version or commit
 MAX_PREFIX_MATCHES = 1000

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from django.db import transaction
 
-from apps.accounts.actors import Actor
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.visibility import can_see
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Service, ServiceComponent

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.actors import Actor, Principal
+from apps.accounts.permissions.actors import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active

@@ -6,10 +6,8 @@ from typing import Annotated
 
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.detection import alert_rules, received_alerts
 from apps.detection.api import NewAlertRule, resolve_rule_fields
 from apps.detection.models import Alert, AlertOutcome, AlertState
@@ -20,6 +18,8 @@ from apps.detection.schemas import (
     RuleTestResponse,
 )
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["detection"])
 

@@ -11,10 +11,10 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.accounts.actors import Actor
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment

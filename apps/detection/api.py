@@ -6,11 +6,9 @@ from typing import Annotated, Any
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.core.exceptions import NotFoundError
 from apps.deployments.models import Environment, Service
 from apps.detection import (
@@ -29,6 +27,8 @@ from apps.incidents.duplicates import follow_merge, get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["detection"])
 

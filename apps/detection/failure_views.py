@@ -10,14 +10,14 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.detection import one_click_rollback
 from apps.releases.targets.candidates import list_targets, select_for_proposal
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

@@ -7,7 +7,6 @@ from django.db.models import Exists, OuterRef
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
@@ -17,6 +16,7 @@ from apps.playbooks.editor.form_fields import ListField
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.providers.views.forms import call_with_form_errors
+from apps.web.pickers.registry import get_picker
 
 SEVERITY_CHOICES = [(severity, f"{severity}") for severity in Severity.values]
 DURATION_CHOICES = [(7, "7 days"), (1, "1 day"), (31, "31 days")]

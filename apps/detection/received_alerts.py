@@ -11,8 +11,8 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts.actors import Principal
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.list_pages import split_query
 from apps.detection import alert_rules
 from apps.detection.models import Alert, AlertOutcome, AlertQuerySet, AlertRule

@@ -10,12 +10,12 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.detection.alert_rules import describe_rule
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, IncidentDetection, UserReport
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.received_alerts import AlertSummary, RuleResult, RuleTest
 from apps.detection.signals_page import TriggerSummary, WatchSummary
+from apps.web.rest_api import Formerly, ResponseSchema
 
 
 class MonitorTrigger(ResponseSchema):

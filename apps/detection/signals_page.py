@@ -10,11 +10,11 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.approvals.requests.pre_approvals import find_ineligible_approvers, format_approver_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now

@@ -6,9 +6,9 @@ from uuid import UUID
 
 from django.db import transaction
 
-from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment

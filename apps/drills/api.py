@@ -8,9 +8,7 @@ from typing import Annotated
 from django.db.models import QuerySet
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
 from apps.deployments.models import Environment
 from apps.drills import calendar_feed, lifecycle
 from apps.drills.models import Calendar, Drill, Outcome
@@ -26,6 +24,8 @@ from apps.drills.unattended.api import router as schedules_router
 from apps.drills.upcoming import list_upcoming
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["drills"])
 router.add_router("", schedules_router)

@@ -9,7 +9,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.approvals.rules.matching import is_production
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Environment

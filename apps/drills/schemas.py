@@ -11,11 +11,11 @@ from django.urls import reverse
 from django.utils import timezone
 from pydantic import Field
 
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
 from apps.drills.models import Drill, DrillSchedule
 from apps.drills.states import DrillState
 from apps.drills.step_times import RunTiming, StepTiming
 from apps.drills.upcoming import UpcomingDrill
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 ScheduleState = Literal["awaiting_approval", "active", "ended"]
 

@@ -17,11 +17,9 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.accounts.visibility import filter_visible_to
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.forms import ReasonForm, add_form_error, clean_or_raise
 from apps.core.list_pages import search_list
@@ -36,6 +34,8 @@ from apps.drills.upcoming import list_upcoming
 from apps.incidents.permissions import may_declare
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 MAX_PAST_DRILLS = 20
 MAX_SCHEDULES = 20  # a playbook's own page lists its schedules too

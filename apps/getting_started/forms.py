@@ -11,8 +11,6 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role
-from apps.accounts.roles.staffing import find_unused_roles
-from apps.accounts.roles.widgets import RoleSelect
 from apps.approvals.rules.approvers import list_approver_roles
 from apps.getting_started.account_forms import AccountForm
 from apps.getting_started.discovery import (
@@ -22,6 +20,8 @@ from apps.getting_started.discovery import (
     get_token_field,
     list_discovery_providers,
 )
+from apps.people.roles.staffing import find_unused_roles
+from apps.people.roles.widgets import RoleSelect
 from apps.providers.connections.config_files import get_setup_guide, import_config_file
 from apps.providers.models import Runner
 from apps.providers.registry import get_provider

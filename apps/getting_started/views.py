@@ -14,12 +14,9 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle as people
-from apps.accounts.people.invitations import is_email_configured, send_and_report
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import resolve_reference
+from apps.accounts.permissions.checks import may
 from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.deployments.lifecycle import change_environment
@@ -38,11 +35,14 @@ from apps.getting_started.forms import (
 from apps.getting_started.production_rows import build_production_rows
 from apps.getting_started.stages import OnboardingProgress
 from apps.health.metrics import METRIC_ROLES
+from apps.people.users.invitations import is_email_configured, send_and_report
 from apps.providers.models import RunnerState
 from apps.providers.views import tiles
 from apps.providers.views.forms import call_with_form_errors
 from apps.providers.views.runner_forms import list_selectable_runners
 from apps.releases.targets import hosted_releases
+from apps.web.requests import Request
+from apps.web.rest_api import resolve_reference
 
 
 @require_GET
@@ -133,7 +133,7 @@ def create_approver(request: Request) -> HttpResponse:
             )
             send_and_report(request, person)
             if person.is_invited and not is_email_configured():
-                link_url = reverse("accounts:create_invite_link", args=[person.pk], query={"from": "setup"})
+                link_url = reverse("people:create_invite_link", args=[person.pk], query={"from": "setup"})
                 return redirect(link_url, preserve_request=True)  # a 307, because that view accepts only POST
             return redirect("getting_started:start")
     return _render_start_page(request, approver_form=form)

@@ -9,8 +9,8 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.actors import Actor
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.visibility import get_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Service, ServiceComponent
 from apps.incidents import events, scope

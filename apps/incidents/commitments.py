@@ -15,7 +15,7 @@ from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.core.hooks import HookList
 from apps.incidents.duplicates import build_incident_filter

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import validation
 from apps.incidents import events, impact_history, incident_fields, scope

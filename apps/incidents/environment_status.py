@@ -11,8 +11,8 @@ from uuid import UUID
 from django.db.models import Q, QuerySet, UUIDField
 from django.db.models.functions import Coalesce
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.models import Environment
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents import scope

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db.models import QuerySet
 
 from apps.accounts import events as account_events
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.visibility import can_see
 from apps.incidents import events
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead

@@ -10,11 +10,10 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Q
 
-from apps.accounts import double_submit
-from apps.accounts.actors import Actor, Principal
 from apps.accounts.models import Organisation, Person
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility, get_internal_visibility, get_visibility
 from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -45,6 +44,7 @@ from apps.incidents.scope_changes import ImpactChange, set_impacts
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
+from apps.web import double_submit
 
 
 @transaction.atomic

@@ -16,10 +16,10 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.visibility import FULL_VISIBILITY, can_see, filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, can_see, filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState

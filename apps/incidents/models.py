@@ -11,9 +11,9 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.urls import reverse
 
-from apps.accounts.actors import Principal
-from apps.accounts.scopes import Scope, get_scope
-from apps.accounts.visibility import (
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.scopes import Scope, get_scope
+from apps.accounts.permissions.visibility import (
     FULL_VISIBILITY,
     Visibility,
     filter_by_visibility,

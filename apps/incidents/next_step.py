@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 
-from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
+from apps.accounts.permissions.scopes import ORGANISATION_SCOPE, Scope
 from apps.core.hooks import RequiredHook
 from apps.incidents.models import Incident
 

@@ -6,9 +6,9 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
-from apps.accounts.permissions import get_permissions, may, may_in_any_scope
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import get_permissions, may, may_in_any_scope
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident

@@ -14,8 +14,8 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.actors import Actor
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, can_see, filter_by_visibility
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, can_see, filter_by_visibility
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.archive_guard import require_active
 from apps.deployments.models import Environment, Service

@@ -13,8 +13,8 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.actors import Actor
-from apps.accounts.visibility import can_see, get_visibility
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.visibility import can_see, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment

@@ -8,13 +8,12 @@ from uuid import UUID
 from django.db.models import Case, Prefetch, Value, When
 from django.http import HttpResponse, StreamingHttpResponse
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import Visibility as ScopeVisibility
-from apps.accounts.visibility import (
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
+from apps.accounts.permissions.visibility import (
     can_see,
     filter_by_visibility,
     get_internal_visibility,
@@ -31,6 +30,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow
 from apps.timeline.live import stream
 from apps.timeline.models import Event, EventQuerySet, Visibility
 from apps.timeline.schemas import EventResponse, TimelineEventResponse
+from apps.web.requests import Request
 
 INTERNAL, EXTERNAL = "inside", "outside"
 PUBLIC = Visibility.PUBLIC

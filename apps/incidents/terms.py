@@ -7,10 +7,10 @@ from uuid import UUID
 
 from django.db import transaction
 
-from apps.accounts.actors import Actor
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
 from apps.approvals.rules.vocabulary import normalise_severity
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace

@@ -2,7 +2,6 @@
 
 from django.urls import path
 
-from apps.accounts.bulk_import.views import import_page
 from apps.incidents.client_import import CLIENT_IMPORT
 from apps.incidents.views import (
     closing,
@@ -13,6 +12,7 @@ from apps.incidents.views import (
     notes,
     terms,
 )
+from apps.web.bulk_import.views import import_page
 
 urlpatterns = [
     path("incidents/", incidents.incident_list, name="incidents"),

@@ -29,7 +29,7 @@ from django.db.models import (
 )
 from django.db.models.functions import Coalesce, Least, TruncMonth
 
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.incidents.duplicates import build_incident_filter, select_survivor_field
 from apps.incidents.models import Incident

@@ -7,11 +7,9 @@ from typing import Annotated, Literal
 
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.incidents.models import Severity
 from apps.metrics import export
@@ -28,6 +26,8 @@ from apps.metrics.schemas import (
     MetricTargetValue,
 )
 from apps.metrics.selection import Selection, build_selection
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["metrics"])
 

@@ -18,7 +18,7 @@ from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When, 
 from django.db.models.functions import Least
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.duplicates import select_survivor_field

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 from django.db import transaction
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.metrics import events
 from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric

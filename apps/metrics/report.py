@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.approvals.rules.slots import join_names
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident

@@ -11,10 +11,10 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.metrics.delivery import DeliveryMetrics
 from apps.metrics.export import MetricCase
 from apps.metrics.report import MetricResult, Report, ReportRow
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 MetricGrouping = Literal["month", "service", "severity", "playbook"]
 

@@ -10,9 +10,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_response, paginate_history
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.list_pages import ListPage, search_list, update_query_string
 from apps.metrics import export, insights, metric_targets
@@ -21,6 +19,8 @@ from apps.metrics.definitions import METRICS_BY_NAME
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.forms import MetricFilterForm, TargetsForm
 from apps.metrics.report import Report, build_report
+from apps.web.requests import Request
+from apps.web.rest_api import csv_response, paginate_history
 
 MAX_DELIVERY_ROWS = 25
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Protocol, runtime_checkable
 from uuid import UUID
 
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow

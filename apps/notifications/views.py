@@ -10,10 +10,10 @@ from django.shortcuts import redirect
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.notifications.models import Notification
 from apps.notifications.people import messages as personal_notices
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

@@ -9,7 +9,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each

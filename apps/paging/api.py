@@ -7,15 +7,15 @@ from uuid import UUID
 
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.paging import lifecycle, status
 from apps.paging.escalation import MAX_REPEATS
 from apps.paging.models import Page, PageLevel, PageState, StopReason
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from django.core.exceptions import ValidationError
 
-from apps.accounts import mfa_policy
+from apps.accounts.authentication import mfa_policy
 from apps.chat import accounts
 from apps.chat.buttons import ACKNOWLEDGE_PAGE, MAX_REASON_LENGTH
 from apps.core.exceptions import ApplicationError

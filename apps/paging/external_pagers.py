@@ -11,7 +11,7 @@ from typing import Unpack
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.scopes import Scope
+from apps.accounts.permissions.scopes import Scope
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident

@@ -8,7 +8,7 @@ from uuid import uuid4
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.actors import Principal
+from apps.accounts.permissions.actors import Principal
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import list_roles_with_permission, may
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import list_roles_with_permission, may
+from apps.accounts.permissions.visibility import can_see
 from apps.deployments.models import Environment
 from apps.notifications.personal_messages import RecipientChannels
 from apps.paging.models import Page, PageLevel
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.people.on_call import schedule
 from apps.providers.models import Connection
 
 ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)

@@ -14,14 +14,14 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import NotFoundError
 from apps.paging import lifecycle, recipients, status
 from apps.paging.messages import describe_alert
 from apps.paging.models import Page
 from apps.paging.page_links import INVALID_LINK_MESSAGE, get_linked_notification
 from apps.status_pages.views.shared_links import add_privacy_headers
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 class KeypressForm(forms.Form):

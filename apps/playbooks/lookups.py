@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
 from apps.playbooks.models import Revision
+from apps.web import rest_api
+from apps.web.requests import Request
 
 
 def get_revision_or_404(request: Request, slug: str, number: str) -> Revision:

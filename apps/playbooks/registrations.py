@@ -1,9 +1,9 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.accounts.people.erasure import register_erasure_cleanup
-from apps.accounts.roles.staffing import register_role_requirements
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.approvals.rules.procedures import register_procedure_provider
+from apps.people.roles.staffing import register_role_requirements
+from apps.people.users.erasure import register_erasure_cleanup
 from apps.playbooks import legacy_autosaves, library, lifecycle, review, shipped
 from apps.playbooks.views import contexts
 

@@ -30,8 +30,9 @@ urlpatterns: list[URLPattern | URLResolver] = [
         {"provider": "pagerduty_events"},
         name="pagerduty_enqueue",
     ),
-    path("accounts/", include("apps.accounts.sign_in.urls")),
-    path("", include("apps.accounts.urls")),
+    path("accounts/", include("apps.people.sign_in.urls")),
+    path("", include("apps.web.urls")),
+    path("", include("apps.people.urls")),
     path("", include("apps.providers.urls")),
     path("runner/v1/local-rollbacks", receive_local_rollback, name="runner_local_rollback"),
     path("approvals/", include("apps.approvals.urls")),
@@ -59,7 +60,7 @@ urlpatterns: list[URLPattern | URLResolver] = [
     path("", include("apps.readiness.urls")),
     path("webhooks/", include("apps.webhooks.urls")),
     path("start/", include("apps.getting_started.urls")),
-    path("", include("apps.accounts.audit_log.urls")),
+    path("", include("apps.people.audit_log.urls")),
 ]
 if settings.SERVES_API:
     from apps.portal.api.root import get_api_urls

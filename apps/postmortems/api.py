@@ -10,18 +10,16 @@ from django.conf import settings
 from django.http import HttpResponse
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
-from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents import scope
 from apps.incidents.api.schemas import IncidentParticipant
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
+from apps.people.audit_log.permissions import may_read_audit_log
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness
 from apps.postmortems.document import export_markdown
 from apps.postmortems.meeting import build_calendar_response, get_default_start
@@ -29,6 +27,8 @@ from apps.postmortems.models import Postmortem
 from apps.postmortems.permissions import require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS, render_public_document
 from apps.postmortems.states import PostmortemState
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["postmortems"])
 

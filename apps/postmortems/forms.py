@@ -8,7 +8,6 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.core.editing.forms import MergingForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
@@ -17,6 +16,7 @@ from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_cont
 from apps.postmortems.meeting import get_default_start
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
+from apps.web.pickers.registry import get_picker
 
 MAX_REVISION_NUMBER = 2**31 - 1
 HINTS = {

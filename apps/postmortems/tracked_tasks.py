@@ -12,7 +12,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from apps.accounts import attempt_counter
+from apps.accounts.authentication import attempt_counter
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN

@@ -11,18 +11,16 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.audit_log.permissions import may_read_audit_log
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import paginate_history, record_download
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.editing.forms import EditConflictError, is_restore
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
+from apps.people.audit_log.permissions import may_read_audit_log
 from apps.playbooks.printing.elements import parse_document
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness, timeline_selection
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, render_document
@@ -40,6 +38,8 @@ from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.permissions import require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
 from apps.timeline.entries import parse_int_param
+from apps.web.requests import Request
+from apps.web.rest_api import paginate_history, record_download
 
 MAX_LISTED_REVISIONS = 30
 

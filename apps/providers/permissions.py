@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from apps.accounts.actors import Actor
 from apps.accounts.permission_codes import ADMINISTER, OPERATE, QUERY_DATABASES, SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_visibility
 from apps.core.exceptions import ALLOWED, PermissionResult
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow

@@ -9,14 +9,14 @@ from django.conf import settings
 from ninja import Router, Schema, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.deployments.api.lookup import get_environment_or_404
 from apps.deployments.models import Environment
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 READINESS_PATH = "/services/{slug}/environments/{name}/readiness"

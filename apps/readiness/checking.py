@@ -10,8 +10,8 @@ from datetime import datetime, timedelta
 
 from django.db import transaction
 
-from apps.accounts import attempt_counter
-from apps.accounts.actors import Actor
+from apps.accounts.authentication import attempt_counter
+from apps.accounts.permissions.actors import Actor
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.deployments.archive_guard import ArchivedError

@@ -9,8 +9,8 @@ from uuid import UUID
 
 from django.db import models
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.core.clock import clock_timestamp, is_recent
 from apps.deployments.models import Environment
 from apps.readiness.models import EnvironmentReadiness

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, ScopedText, Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, ScopedText, Visibility
 from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import find_release_blocks

@@ -9,9 +9,7 @@ from uuid import UUID
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
 from apps.deployments.lookup import resolve_environment, resolve_service
@@ -19,6 +17,8 @@ from apps.readiness import deploy_gate
 from apps.releases.gate.identification import IdentificationState
 from apps.releases.gate.promotion import Requirement, RequirementState
 from apps.releases.identity.names import add_digest
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 

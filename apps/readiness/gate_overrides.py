@@ -9,7 +9,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.archive_guard import require_active

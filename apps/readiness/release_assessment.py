@@ -12,7 +12,7 @@ from datetime import datetime
 
 from django.conf import settings
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.deployments.image_models import ImageState
 from apps.deployments.models import Deployment, Environment

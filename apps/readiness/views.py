@@ -6,11 +6,11 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.core.forms import ReasonForm
 from apps.deployments.views.lookup import get_environment_or_404
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
+from apps.web.requests import Request
 
 
 @require_POST

@@ -12,7 +12,7 @@ from django.db.models import Case, JSONField, OuterRef, QuerySet, Subquery, UUID
 from django.db.models.functions import Coalesce, JSONObject
 
 from apps.accounts.models import Organisation
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Pin, Service

@@ -2,9 +2,9 @@
 
 from django.urls import path
 
-from apps.accounts.bulk_import.views import import_page
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.views import redeployments, service_stream, services
+from apps.web.bulk_import.views import import_page
 
 app_name = "releases"
 urlpatterns = [

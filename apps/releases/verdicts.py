@@ -24,8 +24,8 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef, Q, QuerySet, UUIDField, Value
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.core.database_functions import database_function
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Release

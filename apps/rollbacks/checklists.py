@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from apps.accounts.models import Person, Role
-from apps.accounts.on_call.working_days import business_days_after
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS, SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.checklists import lifecycle
 from apps.checklists.lifecycle import MAX_ITEM_LENGTH
 from apps.core.clock import database_now
+from apps.people.on_call.working_days import business_days_after
 from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import ChecklistItem, Definition
 from apps.playbooks.library import get_definition

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from uuid import UUID
 
-from apps.accounts.actors import Principal
+from apps.accounts.permissions.actors import Principal
 from apps.deployments.models import Dependency, Service
 
 

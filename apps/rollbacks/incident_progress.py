@@ -7,7 +7,7 @@ from datetime import datetime
 
 from django.utils import timezone
 
-from apps.accounts.visibility import NO_VISIBILITY
+from apps.accounts.permissions.visibility import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
 from apps.incidents import scope
 from apps.incidents.models import Incident

@@ -15,7 +15,7 @@ from django.db.models import Exists, Func, OuterRef, Q, Value
 from django.db.models.functions import Coalesce
 from django.urls import reverse
 
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.core.ids import new_id
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.states import (
@@ -42,7 +42,7 @@ from apps.rollbacks.stored_types import (
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
-    from apps.accounts.actors import Principal
+    from apps.accounts.permissions.actors import Principal
     from apps.deployments.models import Environment
 
     T = TypeVar("T")

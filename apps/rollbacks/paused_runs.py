@@ -18,7 +18,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.models import Person, RoleAssignment
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.permissions.checks import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle

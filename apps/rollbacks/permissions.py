@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from apps.accounts import permission_codes
-from apps.accounts.actors import Actor
-from apps.accounts.permissions import may
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import can_see
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback

@@ -14,7 +14,6 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.urls import reverse
 
-from apps.accounts import double_submit
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.models import ApprovalRequest
@@ -52,6 +51,7 @@ from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.web import double_submit
 
 
 class PreparedProposal(NamedTuple):

@@ -1,10 +1,10 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.accounts.people.erasure import register_erasure_blocker
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.deployments.archiving import register_archive_blocker
 from apps.deployments.freezes import lifting
 from apps.incidents import merging, next_step
+from apps.people.users.erasure import register_erasure_blocker
 from apps.providers.connections.webhooks import hook_received
 from apps.releases.tracking import release_changes
 from apps.releases.verification.hooks import register_verification_blocker

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 from django.db.models import Case, Func, Q, UUIDField, Value, When
 
-from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.search.candidates import (
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import (
+    Visibility,
+    filter_by_visibility,
+    get_internal_visibility,
+    get_visibility,
+)
+from apps.incidents.labels import get_label, restrict_title_match
+from apps.incidents.models import Incident
+from apps.rollbacks.groups.models import RollbackGroup
+from apps.rollbacks.models import Rollback
+from apps.web.search.candidates import (
     MAX_INTERSECTED_TERMS,
     TRIGRAM_LENGTH,
     IndexLookup,
     build_candidate_filter,
     match_recent,
 )
-from apps.accounts.search.query import Reference, SearchQuery
-from apps.accounts.search.registry import ResultKind, SearchResult, search_source
-from apps.accounts.visibility import Visibility, filter_by_visibility, get_internal_visibility, get_visibility
-from apps.incidents.labels import get_label, restrict_title_match
-from apps.incidents.models import Incident
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.web.search.query import Reference, SearchQuery
+from apps.web.search.registry import ResultKind, SearchResult, search_source
 
 RESULT_FIELDS = (
     *("number", "state", "proposed_at", "approval_request__title"),

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from apps.accounts.actors import Actor
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import PermissionResult
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead

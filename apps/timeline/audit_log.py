@@ -27,7 +27,7 @@ DetailValue: TypeAlias = (
 
 
 class EventActor(Protocol):
-    """What an event stores about its actor. The common implementations are in `apps.accounts.actors`."""
+    """What an event stores about its actor. The common implementations are in `apps.accounts.permissions.actors`."""
 
     @property
     def pk(self) -> UUID | None:

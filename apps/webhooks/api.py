@@ -12,9 +12,9 @@ from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field, JsonValue
 
-from apps.accounts import rest_api
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
+from apps.web import rest_api
+from apps.web.requests import Request
 from apps.webhooks import lifecycle, sending
 from apps.webhooks.models import MAX_NAME_LENGTH, WebhookDelivery, WebhookEndpoint
 from apps.webhooks.payloads import EVENT_NAMES

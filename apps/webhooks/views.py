@@ -11,10 +11,10 @@ from django.shortcuts import redirect, render
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts import rest_api
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.core.forms import capture_form_errors
+from apps.web import rest_api
+from apps.web.requests import Request
 from apps.webhooks import lifecycle, sending
 from apps.webhooks.forms import NewWebhookForm, WebhookForm
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint

@@ -8,8 +8,8 @@ import factory
 from factory.django import DjangoModelFactory
 
 from apps.accounts import lifecycle
-from apps.accounts.access import tokens
 from apps.accounts.models import Organisation, Person, Role, Token, User
+from apps.people.access import tokens
 from apps.timeline.audit_log import SYSTEM
 
 PASSWORD = "correct horse battery staple"

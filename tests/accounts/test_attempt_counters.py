@@ -7,7 +7,7 @@ from datetime import timedelta
 import time_machine
 from django.utils import timezone
 
-from apps.accounts import attempt_counter
+from apps.accounts.authentication import attempt_counter
 from tests.racing import race_pool
 
 MINUTE = timedelta(minutes=1)

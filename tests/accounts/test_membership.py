@@ -12,9 +12,9 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Membership, Organisation, Person
-from apps.accounts.people.invitations import build_password_link
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
+from apps.people.users.invitations import build_password_link
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

@@ -16,8 +16,8 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, RoleAssignment
-from apps.accounts.sign_in.first_administrator import create_link
 from apps.core.exceptions import ApplicationError
+from apps.people.sign_in.first_administrator import create_link
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import USER_SCHEMA, IdentityProvider

@@ -8,8 +8,8 @@ import pytest
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role
-from apps.accounts.permissions import list_roles_with_permission, may, may_in_any_scope
-from apps.accounts.visibility import can_see, get_visibility
+from apps.accounts.permissions.checks import list_roles_with_permission, may, may_in_any_scope
+from apps.accounts.permissions.visibility import can_see, get_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.models import Incident

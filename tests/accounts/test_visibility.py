@@ -13,10 +13,9 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts import grants, permission_codes
-from apps.accounts.access import tokens
 from apps.accounts.models import Grant, Organisation, Person
-from apps.accounts.permissions import may
-from apps.accounts.visibility import (
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import (
     FULL_VISIBILITY,
     Visibility,
     get_internal_visibility,
@@ -34,6 +33,7 @@ from apps.drills.models import Drill
 from apps.incidents import notes, streams
 from apps.incidents.events import NOTE_ADDED
 from apps.paging.models import Page
+from apps.people.access import tokens
 from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
 from apps.status_pages.status_page import shared_links

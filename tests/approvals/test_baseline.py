@@ -9,8 +9,6 @@ from django.db import DatabaseError, connection, transaction
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
-from apps.accounts.people.duplicate_accounts import find_duplicates, mark_distinct
-from apps.accounts.roles import changes
 from apps.approvals.ballot import Ballot
 from apps.approvals.baseline import review
 from apps.approvals.baseline.advancing import advance
@@ -23,6 +21,8 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules.evaluation import evaluate_policy
 from apps.core.exceptions import ForbiddenError
 from apps.deployments import lifecycle as services
+from apps.people.roles import changes
+from apps.people.users.duplicate_accounts import find_duplicates, mark_distinct
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory

@@ -11,11 +11,9 @@ from django.db import DatabaseError, transaction
 from django.test import Client
 
 from apps.accounts import lifecycle
+from apps.accounts.authentication.mfa_policy import set_required
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.mfa_policy import set_required
 from apps.accounts.models import GroupMapping, Organisation, Person, Role
-from apps.accounts.people import erasure
-from apps.accounts.roles import changes, directory_groups
 from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.ballot import Ballot
 from apps.approvals.break_glass import lifecycle as break_glass
@@ -26,6 +24,8 @@ from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.deployments.models import Service
+from apps.people.roles import changes, directory_groups
+from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

@@ -6,13 +6,13 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, Role, User
-from apps.accounts.people import erasure
-from apps.accounts.people.duplicate_accounts import find_duplicates, mark_distinct
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import request_approval
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.getting_started.stages import OnboardingProgress
+from apps.people.users import erasure
+from apps.people.users.duplicate_accounts import find_duplicates, mark_distinct
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory

@@ -8,13 +8,13 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person
-from apps.accounts.people.duplicate_accounts import mark_distinct
 from apps.approvals.api.schemas import ApprovalStatus
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
 from apps.approvals.request_card import build_card
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.people.users.duplicate_accounts import mark_distinct
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.counting import insert_vote

@@ -10,11 +10,11 @@ import pytest
 
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Role
-from apps.accounts.roles.changes import set_grant
 from apps.approvals.ballot import Ballot
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
+from apps.people.roles.changes import set_grant
 from apps.playbooks import lifecycle, review
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM

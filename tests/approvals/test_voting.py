@@ -15,7 +15,6 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, transaction
 from django.test import Client
 
-from apps.accounts.middleware import render_error
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.ballot import Ballot
@@ -26,6 +25,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
+from apps.web.middleware import render_error
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in

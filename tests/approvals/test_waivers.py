@@ -9,7 +9,6 @@ import pytest
 
 from apps.accounts import lifecycle
 from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment
-from apps.accounts.roles import changes, directory_groups
 from apps.approvals import single_operator
 from apps.approvals.ballot import Ballot
 from apps.approvals.baseline.unreviewed import list_unreviewed_changes
@@ -23,6 +22,7 @@ from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.vocabulary import REQUEST_KINDS
 from apps.deployments.models import Environment
+from apps.people.roles import changes, directory_groups
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory

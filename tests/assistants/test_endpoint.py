@@ -11,8 +11,7 @@ from django.urls import clear_url_caches
 from django.utils import timezone
 
 from apps import assistants
-from apps.accounts.rest_api import tokens
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.assistants import references
 from apps.assistants.results import MAX_RESULT_LENGTH, build_result
 from apps.assistants.tools import TOOLS
@@ -24,6 +23,7 @@ from apps.portal.http import errors
 from apps.rollbacks.declaration import select_incident
 from apps.status_pages.status_page import public_page, stakeholder_home, uptime
 from apps.timeline.models import Event
+from apps.web.rest_api import tokens
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person

@@ -16,9 +16,9 @@ from django.db.backends.utils import CursorWrapper
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
-from apps.accounts.roles.changes import create_role
 from apps.approvals.ballot import Ballot
 from apps.incidents.models import Incident
+from apps.people.roles.changes import create_role
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook

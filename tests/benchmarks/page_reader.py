@@ -13,9 +13,9 @@ from django.db import connection
 from django.test import Client
 from django.urls import resolve, reverse
 
-from apps.accounts.access.tokens import create_token, revoke_token
 from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
+from apps.people.access.tokens import create_token, revoke_token
 from apps.portal.api.root import api
 from tests.openapi import omit_deprecated
 from tests.security.actors import capture_queries

@@ -10,9 +10,9 @@ import pytest
 from django.db import connection as db_connection
 from django.utils import timezone
 
-from apps.accounts.actors import SCIM
 from apps.accounts.lifecycle import reactivate_person
 from apps.accounts.models import Organisation
+from apps.accounts.permissions.actors import SCIM
 from apps.approvals.models import ApprovalRequest
 from apps.chat import commands, incident_forms, interactions
 from apps.incidents.models import Incident, Note

@@ -90,7 +90,7 @@ def test_user_links_slack_account_then_votes_by_button(slack, staging, request_a
     assert "mia.castellano@motion-mavericks.example" in html
     assert browser.post(path).status_code == 422, "the email addresses differ, so she must confirm the account"
     assert browser.post(path, {"mine": "on"}).status_code == 302
-    assert MIA in browser.get(reverse("accounts:profile")).content.decode()
+    assert MIA in browser.get(reverse("people:profile")).content.decode()
 
     # Now the click counts, once, even if Slack delivers it twice.
     payload = slack.press(vote_message, "approve", MIA)
@@ -264,7 +264,7 @@ def test_link_token_is_single_use_and_tenant_scoped(slack, chat, mia, mallory, l
 def test_admin_can_unlink_another_persons_chat_account(linked_account, mia, ian, environment, browser_for):
     amy = PersonFactory(organisation=environment.organisation, roles=["admin"])
     person_url, unlink_url = (
-        reverse("accounts:person", args=[mia.pk]),
+        reverse("people:person", args=[mia.pk]),
         reverse("chat:unlink_chat", args=[linked_account.pk]),
     )
     assert unlink_url not in browser_for(ian).get(person_url).content.decode()

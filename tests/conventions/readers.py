@@ -19,7 +19,7 @@ SEARCH_METHODS = {"search", "finditer", "findall", "sub", "subn", "split"}
 TEXT_PARAMETER_NAMES = {"text", "data", "raw", "markdown", "script", "query", "template", "line", "body"}
 # Parsers whose parameter has another name.
 OTHER_TEXT_FUNCTIONS = {
-    "apps.accounts.bulk_import.table.decode_content",
+    "apps.web.bulk_import.table.decode_content",
     "rollback_portal.adapters.gitlab.outcomes.build_already_applied",
     "rollback_portal.adapters.neon.outcomes.already_done",
     "rollback_portal.sdk.account_identity.account.normalise_url",

@@ -10,9 +10,9 @@ from django import forms
 from django.urls import get_resolver
 from pydantic import ValidationError
 
-from apps.accounts import rest_api
 from apps.demo.views import FaultForm
 from apps.portal.api.root import api
+from apps.web import rest_api
 from tests.openapi import omit_deprecated
 
 # Form field → API operation ID and field name.

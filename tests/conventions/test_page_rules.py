@@ -45,10 +45,10 @@ PUBLIC_VIEWS = {
     "account_reset_password_done",
     "account_reset_password_from_key",
     "account_reset_password_from_key_done",
-    "accounts:setup",
-    "accounts:scim",  # needs the SCIM token
-    "accounts:scim_root",
-    "accounts:welcome",  # signed invite link
+    "people:setup",
+    "people:scim",  # needs the SCIM token
+    "people:scim_root",
+    "people:welcome",  # signed invite link
     "mfa_authenticate",  # after a valid password; otherwise redirects to login
     "passkey_options",
     "passkey_sign_in",
@@ -138,7 +138,7 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
     token_authenticated = {"status_pages:subscription", "notifications:create_receipt"}  # authenticated by a token
-    token_authenticated |= {"accounts:scim", "accounts:scim_root"}
+    token_authenticated |= {"people:scim", "people:scim_root"}
     token_authenticated |= {"paging:page_link", "paging:page_keypress"}
     token_authenticated.add("assistants:mcp")
     csrf_exempt = {"readyz", "webhook", "pagerduty_enqueue", *token_authenticated, *RUNNER_VIEWS}

@@ -30,8 +30,8 @@ STATE_TRANSITION_MODULES = {
 }
 # Function-level imports hide the dependency direction, but some must wait for Django setup.
 LOCAL_IMPORT_MODULES = {
-    "apps/accounts/bulk_import/calendar_file.py": "icalendar is loaded only to read a calendar",
-    "apps/accounts/scim/views.py": "the SCIM libraries are loaded on first use",
+    "apps/web/bulk_import/calendar_file.py": "icalendar is loaded only to read a calendar",
+    "apps/people/scim/views.py": "the SCIM libraries are loaded on first use",
     "apps/assistants/views.py": "the MCP SDK is loaded only for an authenticated MCP request",
     "apps/core/icalendar.py": "icalendar is loaded only to write a calendar",
     "rollback_portal/sdk/shared/aws.py": "botocore is loaded only for organisations that use AWS",

@@ -20,10 +20,10 @@ def run_in_new_process(script):
 
 
 def test_token_command_imports_only_what_it_uses():
-    modules = run_in_new_process("import apps.accounts.management.commands.token\nprint(*sys.modules)")
+    modules = run_in_new_process("import apps.people.management.commands.token\nprint(*sys.modules)")
 
     own_modules = [name for name in modules if name.startswith("apps.")]
-    assert "apps.accounts.access.tokens" in own_modules
+    assert "apps.people.access.tokens" in own_modules
     assert [name for name in own_modules if name.endswith(DISCOVERED_SUFFIXES)] == []
     assert {"celery", "httpx", "ninja", "pydantic", "rollback_portal.sdk", "apps.portal.urls"} & set(modules) == set()
 

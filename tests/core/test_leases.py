@@ -10,9 +10,9 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from apps.accounts.models import Person
-from apps.accounts.people import invitations
 from apps.core.leases import Backoff, claim, process_per_destination
 from apps.core.task_isolation import start_thread
+from apps.people.users import invitations
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 
 FIELD = "invitation_due_at"

@@ -6,7 +6,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment

@@ -10,7 +10,6 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.checks.probe import claim_due_environments
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.widgets import PickerWidget
@@ -25,6 +24,7 @@ from apps.releases.tracking import poll_schedule
 from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from apps.web.pickers.registry import get_picker
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

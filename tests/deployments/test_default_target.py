@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.lifecycle import change_environment
 from apps.deployments.models import Deployment, Environment

@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 import pytest
 
-from apps.accounts.bulk_import.importer import ImportContext
-from apps.accounts.bulk_import.preview import CheckedRow, build_preview
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
+from apps.web.bulk_import.importer import ImportContext
+from apps.web.bulk_import.preview import CheckedRow, build_preview
 
 CheckRows = Callable[[str], list[CheckedRow]]
 # (headings, cells, UTC time on 4 March 2026) for an organisation in Melbourne, at +11:00.

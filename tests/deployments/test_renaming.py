@@ -8,7 +8,6 @@ from django.db import IntegrityError, transaction
 from django.test import Client
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import require_acceptance
 from apps.core.exceptions import InvalidInputError
@@ -19,6 +18,7 @@ from apps.playbooks.library import get_definition
 from apps.releases.tracking import deployment_import
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from apps.web.pickers.registry import get_picker
 from rollback_portal.client.lookup import resolve_environment
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

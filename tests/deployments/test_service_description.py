@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from apps.accounts.roles import changes
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments import service_description
 from apps.deployments.service_description import DependencySpec, change_service, parse_dependency
+from apps.people.roles import changes
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser

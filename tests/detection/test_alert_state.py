@@ -12,7 +12,7 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.deployments import archiving
 from apps.detection import alert_incidents, alert_rules, alert_storage, alerts
 from apps.detection.models import Alert

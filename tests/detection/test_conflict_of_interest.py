@@ -10,7 +10,6 @@ import pytest
 from django.db import DatabaseError, transaction
 from django.test import Client
 
-from apps.accounts.access import tokens
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
@@ -20,6 +19,7 @@ from apps.deployments import lifecycle as deployments
 from apps.detection import conflict_of_interest, pre_approvals, user_reports, watches
 from apps.detection.models import Watch
 from apps.detection.trigger import TriggerState
+from apps.people.access import tokens
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.definition.guidance import Trigger
 from apps.providers.connections import credentials

@@ -7,7 +7,6 @@ from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.on_call import rotations
 from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
@@ -20,6 +19,7 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications import personal_messages
 from apps.notifications.models import Notification
+from apps.people.on_call import rotations
 from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment

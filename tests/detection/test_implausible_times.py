@@ -10,13 +10,13 @@ from django.db.models import Max
 from django.db.models.expressions import RawSQL
 from django.utils import timezone
 
-from apps.accounts.on_call import rotations
 from apps.core.exceptions import InvalidInputError
 from apps.core.local_times import LocalDateTimeField
 from apps.deployments.models import Deployment
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.detection.models import Alert
 from apps.incidents.models import Incident
+from apps.people.on_call import rotations
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event

@@ -5,7 +5,6 @@ from datetime import timedelta
 import pytest
 from django.urls import reverse
 
-from apps.accounts.access import tokens
 from apps.accounts.models import Person
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
@@ -13,6 +12,7 @@ from apps.deployments import lifecycle
 from apps.deployments.monitoring import MonitoringChange
 from apps.detection import conflict_of_interest, events, pre_approvals, signals_page, watches
 from apps.detection.models import Watch
+from apps.people.access import tokens
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

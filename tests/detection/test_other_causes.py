@@ -7,7 +7,7 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.approvals.rule_lifecycle import create_rule
 from apps.chat.proposal_form import build_proposal_form
 from apps.communications.approvals.approval_messages import ApprovalMessage

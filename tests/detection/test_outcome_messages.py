@@ -5,7 +5,6 @@ from django.core import mail
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.accounts.on_call import rotations
 from apps.deployments import events as release_events
 from apps.deployments.event_names import get_deployment_names
 from apps.deployments.models import Deployment
@@ -16,6 +15,7 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import fit_subject
 from apps.paging import alert_paging
+from apps.people.on_call import rotations
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM, record_event

@@ -3,7 +3,7 @@
 import pytest
 from django.urls import reverse
 
-from apps.accounts import reauthentication
+from apps.accounts.authentication import reauthentication
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.detection import pre_approvals, signals_page, watches

@@ -11,10 +11,10 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
-from apps.accounts.access import tokens
 from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.incidents import lifecycle as incidents
+from apps.people.access import tokens
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as providers
 from apps.releases.tracking.registration import register_deployment

@@ -11,9 +11,9 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.sign_in import first_administrator
 from apps.deployments.models import Environment
 from apps.getting_started.stages import NEXT_TARGET_TEXT, OnboardingProgress, get_setup_hint
+from apps.people.sign_in import first_administrator
 from apps.providers.models import Connection
 from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host, host_polling

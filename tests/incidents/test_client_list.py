@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from apps.accounts.bulk_import.importer import ImportContext
-from apps.accounts.bulk_import.preview import apply_import, build_preview
-from apps.accounts.bulk_import.table import parse_table
 from apps.core.exceptions import ForbiddenError
 from apps.core.parsing import ParseError
 from apps.incidents import terms
 from apps.incidents.client_import import CLIENT_IMPORT
 from apps.timeline.audit_log import SYSTEM
+from apps.web.bulk_import.importer import ImportContext
+from apps.web.bulk_import.preview import apply_import, build_preview
+from apps.web.bulk_import.table import parse_table
 from tests.accounts.factories import PersonFactory
 
 

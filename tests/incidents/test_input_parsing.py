@@ -39,9 +39,7 @@ def admin(environment):
     ("24 December 2026", 1, ""),
 ])  # fmt: skip
 def test_holidays_accept_several_date_formats(browser_for, admin, user_input, days, name):
-    response = browser_for(admin).post(
-        reverse("accounts:set_calendar"), {"closed": user_input, "extra_working_days": ""}
-    )
+    response = browser_for(admin).post(reverse("people:set_calendar"), {"closed": user_input, "extra_working_days": ""})
     assert response.status_code == 302, compact_html(response)
     holidays = list(Holiday.objects.all())
     assert (holidays[0].day, len(holidays), holidays[0].name) == (date(2026, 12, 24), days, name)

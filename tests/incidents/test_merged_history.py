@@ -4,7 +4,7 @@ import pytest
 from django.utils import timezone
 from django.utils.html import escape
 
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.checklists import lifecycle as checklists
 from apps.dashboard.situation import Situation
 from apps.detection.models import IncidentDetection

@@ -4,19 +4,19 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from apps.accounts.people import erasure
 from apps.accounts.permission_codes import SEE
-from apps.accounts.search import candidates
 from apps.drills.models import Drill
 from apps.incidents import lifecycle, merging, notes, scope
 from apps.incidents.models import Incident
 from apps.incidents.search_models import SearchDocument
+from apps.people.users import erasure
 from apps.playbooks.models import Playbook
 from apps.postmortems import lifecycle as postmortems
 from apps.status_pages.updates.corrections import correct_update
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
+from apps.web.search import candidates
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop

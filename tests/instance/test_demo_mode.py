@@ -11,9 +11,9 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from apps.accounts import lifecycle
-from apps.accounts.access.tokens import create_token
 from apps.accounts.models import Organisation, Person
 from apps.demo.teams import TEAMS
+from apps.people.access.tokens import create_token
 from apps.portal.management.commands.prepare import require_matching_mode
 from apps.portal.monitoring import doctor
 from apps.timeline.audit_log import SYSTEM

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lifecycle
 from apps.detection.models import IncidentDetection

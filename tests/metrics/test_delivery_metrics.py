@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.deployments.models import Deployment, Environment
 from apps.detection.models import IncidentDetection
 from apps.incidents.models import Incident

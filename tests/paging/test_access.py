@@ -8,13 +8,13 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Grant
-from apps.accounts.people.erasure import erase
 from apps.detection.models import AlertRule
 from apps.incidents.merging import merge
 from apps.incidents.scope import add_environments
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
 from apps.paging.models import Page
+from apps.people.users.erasure import erase
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.communications.support.paging import get_link_path, list_paged_addresses, run_workers, skip_minutes
 from tests.incidents.factories import IncidentFactory

@@ -8,12 +8,12 @@ from django.core import mail
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
-from apps.accounts.on_call.rotations import create_override
 from apps.detection.detections import record_detection
 from apps.detection.models import PageRequest
 from apps.incidents import lifecycle as incidents
 from apps.paging import alert_paging
 from apps.paging.models import Page
+from apps.people.on_call.rotations import create_override
 from apps.readiness.checks import paging as paging_check
 from apps.readiness.context import build_context
 from tests.communications.support.paging import list_page_events, list_paged_addresses, run_workers, skip_minutes

@@ -8,7 +8,6 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
-from apps.accounts.on_call.rotations import create_override
 from apps.detection.detections import upsert_detection
 from apps.detection.models import Alert, PageRequest
 from apps.detection.verdicts import set_verdict
@@ -16,6 +15,7 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.merging import merge
 from apps.paging import alert_paging, lifecycle
 from apps.paging.models import Page
+from apps.people.on_call.rotations import create_override
 from apps.timeline.models import Event
 from tests.communications.support.paging import (
     list_page_events,

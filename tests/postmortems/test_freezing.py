@@ -8,7 +8,6 @@ from django.urls import reverse
 
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
-from apps.accounts.people.erasure import erase
 from apps.checklists.lifecycle import create_checklist, set_item_result
 from apps.core.exceptions import ApplicationError
 from apps.deployments import archiving, renaming
@@ -16,6 +15,7 @@ from apps.detection.models import IncidentDetection
 from apps.detection.verdicts import set_verdict
 from apps.incidents import corrections, merging, notes, scope_changes
 from apps.incidents import lifecycle as incidents
+from apps.people.users.erasure import erase
 from apps.postmortems import follow_ups, lifecycle, staleness
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown
 from apps.postmortems.models import Postmortem, ReviewSnapshot

@@ -7,11 +7,11 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Role, RoleAssignment, User
-from apps.accounts.roles.changes import set_substitutes
 from apps.approvals import single_operator
 from apps.approvals.models import Rule
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.people.roles.changes import set_substitutes
 from apps.playbooks.models import Playbook
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection

@@ -8,7 +8,7 @@ from importlib import import_module
 import pytest
 from django.db import connection
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.models import Deployment, Environment, Release
 from apps.releases import still_running

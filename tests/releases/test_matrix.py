@@ -10,8 +10,8 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.roles import changes
 from apps.deployments.models import Deployment, Environment, Pin
+from apps.people.roles import changes
 from apps.releases.marking import mark_unfit
 from apps.releases.matrix import MAX_RECENT_RELEASES, build_matrix
 from apps.releases.tracking import live_release

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.communications.runs.run_messages import format_ended_message
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE

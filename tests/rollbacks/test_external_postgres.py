@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 from django.db import connection
 
-from apps.accounts.search.query import parse_query
-from apps.accounts.search.registry import ResultKind, search
 from apps.deployments.models import Freeze
 from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
 from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.anchors import writer
+from apps.web.search.query import parse_query
+from apps.web.search.registry import ResultKind, search
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 from tests.instance.watching import eventually
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, _create_scenario_objects

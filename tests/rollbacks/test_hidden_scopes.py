@@ -9,13 +9,13 @@ from django.urls import reverse
 
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS
-from apps.accounts.roles.changes import create_role, set_grant
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.checklists.models import Item
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.core.exceptions import ForbiddenError
 from apps.incidents import corrections, merging
 from apps.incidents import lifecycle as incidents
+from apps.people.roles.changes import create_role, set_grant
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.checklists import open_checklist
 from apps.rollbacks.groups.proposals import MemberRequest

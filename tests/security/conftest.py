@@ -11,8 +11,8 @@ from django.db import connections, transaction
 from django.test.utils import override_settings
 
 from apps.accounts.permission_codes import SEE
-from apps.accounts.rest_api.bearer import SERVICE_PERMISSIONS_BY_SCOPE
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.web.rest_api.bearer import SERVICE_PERMISSIONS_BY_SCOPE
 from tests.accounts.factories import TokenFactory
 from tests.security import world
 from tests.security.actors import SCOPES, Actor

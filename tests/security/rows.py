@@ -10,7 +10,7 @@ HOOKS, CANARIES = "tests/providers/webhooks/test_webhook_delivery.py::", "tests/
 VOTES = "tests/chat/test_votes_from_slack.py::"
 BUTTONS = "tests/providers/webhooks/test_slack_webhooks.py::"
 OUTBOUND, GUARD = "tests/security/test_outbound_rows.py::", "tests/sdk/test_ssrf_guard.py::"
-SIGN_IN, TOKENS = "tests/accounts/sign_in/test_sign_in.py::", "tests/accounts/test_tokens.py::"
+SIGN_IN, TOKENS = "tests/people/sign_in/test_sign_in.py::", "tests/people/test_tokens.py::"
 STARTING, CROSSING = "tests/rollbacks/races/test_start_races.py::", "tests/rollbacks/races/test_user_action_races.py::"
 COUNTING, BREAK_GLASS = "tests/approvals/test_vote_counting.py::", "tests/approvals/test_break_glass.py::"
 RULES, AUDIT_LOG = "tests/rollbacks/test_database_invariants.py::", "tests/instance/test_audit_log_privileges.py::"
@@ -21,7 +21,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
     2: (
         "cross-tenant IDs in bodies and paths",
         (
-            "tests/accounts/test_api.py::test_foreign_and_unknown_references_get_identical_responses",
+            "tests/people/test_api.py::test_foreign_and_unknown_references_get_identical_responses",
             "tests/conventions/test_catalogue.py::test_foreign_keys_cannot_cross_organisations",
         ),
     ),
@@ -145,7 +145,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "text spoofing",
         (
             ROW_TESTS + "test_row_23_names_reject_bidi_invisible_and_control_characters",
-            "tests/accounts/test_pages.py::test_person_name_is_escaped",
+            "tests/people/test_pages.py::test_person_name_is_escaped",
         ),
     ),
     24: (
@@ -293,7 +293,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "default secrets and hijacked first-run setup",
         (
             SIGN_IN + "test_weak_secret_key_is_rejected_outside_demo",
-            "tests/accounts/test_setup_link.py::test_unknown_setup_link_returns_404",
+            "tests/people/test_setup_link.py::test_unknown_setup_link_returns_404",
             "tests/accounts/test_races.py::test_setup_link_accepts_only_one_concurrent_request",
         ),
     ),

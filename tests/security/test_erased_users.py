@@ -8,7 +8,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from apps.accounts.models import Person
-from apps.accounts.people import erasure
+from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.security.actors import Actor
@@ -19,7 +19,7 @@ from tests.security.world import Tenant
 
 # Optional fields that name a user, which the bodies in `table.py` omit.
 OPTIONAL_FIELDS = {
-    "accounts:update_substitutes": {"person_0": "{person}"},
+    "people:update_substitutes": {"person_0": "{person}"},
     "api:set_backup_approvers": {"people": ["{person}"]},
     "incidents:update_commander": {"commander": "{person}"},
     "api:assign_commander": {"commander": "{person}"},
@@ -48,7 +48,7 @@ def test_routes_reject_an_erased_user(
         if "person" in get_object_kinds(route).values() or "{person}" in str(rule.body):
             actor = (token_actors if route.is_api else session_actors)["everything"]
             statuses[route.name] = actor.request(route, rule, {**actor.resources, "person": erased.pk}).status
-    assert statuses.keys() >= {"api:create_invitation", "accounts:update_contact", *OPTIONAL_FIELDS}
+    assert statuses.keys() >= {"api:create_invitation", "people:update_contact", *OPTIONAL_FIELDS}
     assert {name: status for name, status in statuses.items() if not 400 <= status < 500} == {}
 
 

@@ -12,12 +12,12 @@ from django.db import DatabaseError, connection, transaction
 from django.test.utils import override_settings
 
 from apps.accounts import lifecycle
-from apps.accounts.people import erasure
 from apps.approvals.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
 from apps.incidents import notes
 from apps.incidents.models import Incident
+from apps.people.users import erasure
 from apps.playbooks import lifecycle as playbooks
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals

@@ -10,13 +10,13 @@ from django.db import OperationalError
 from django.test import Client, RequestFactory
 from django.urls import reverse
 
-from apps.accounts.sign_in import first_administrator
+from apps.people.sign_in import first_administrator
 from apps.portal.http import errors
 
 SECRET = "never-shown" * 4
 SECRET_URL_ARGS = {
-    "accounts:setup": [SECRET],
-    "accounts:welcome": [SECRET],
+    "people:setup": [SECRET],
+    "people:welcome": [SECRET],
     "account_reset_password_from_key": ["1", SECRET],
     "status_pages:link": [SECRET],
     "status_pages:link_poll": [SECRET],

@@ -11,8 +11,8 @@ from django.conf import settings
 from django.core.exceptions import RequestDataTooBig
 from django.http import HttpRequest
 
-from apps.accounts.upload_auth import is_authenticated
 from apps.portal.http.request_body import LimitedReceiver, SizeLimitedRequest
+from apps.web.upload_auth import is_authenticated
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 

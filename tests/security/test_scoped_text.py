@@ -10,8 +10,8 @@ from django.db import connection as database
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ALL_PERMISSIONS, SEE
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.deployments import lifecycle as services
 from apps.deployments.models import Environment

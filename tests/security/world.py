@@ -13,7 +13,6 @@ from django.utils import timezone
 
 from apps.accounts import grants, lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token
-from apps.accounts.on_call import rotations
 from apps.accounts.permission_codes import (
     ALL_PERMISSIONS,
     APPROVE,
@@ -29,7 +28,6 @@ from apps.accounts.permission_codes import (
     SEE,
     SEE_INTERNAL,
 )
-from apps.accounts.roles import directory_groups
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
@@ -50,6 +48,8 @@ from apps.incidents import notes, scope
 from apps.incidents.models import Incident
 from apps.notifications.models import ChatAccount, Device, Notification
 from apps.paging.lifecycle import PageCause, build_page
+from apps.people.on_call import rotations
+from apps.people.roles import directory_groups
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook, Revision
 from apps.postmortems.models import Postmortem, PostmortemRevision

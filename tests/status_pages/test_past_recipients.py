@@ -12,8 +12,8 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from apps.accounts.actors import SCIM
 from apps.accounts.events import EMAIL_CHANGED
+from apps.accounts.permissions.actors import SCIM
 from apps.approvals.models import Rule
 from apps.chat import incident_channels, live_messages
 from apps.communications.incidents import incident_notices

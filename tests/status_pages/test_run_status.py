@@ -8,7 +8,7 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.incidents import lifecycle, merging, scope
 from apps.incidents.models import Incident
 from apps.playbooks.definition.effects import EffectKind, Operation

@@ -10,7 +10,6 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.rest_api import RateLimitError
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
@@ -22,6 +21,7 @@ from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_token
 from apps.status_pages.subscribers.mailing import email_subscribers
 from apps.status_pages.updates.lifecycle import post_update
+from apps.web.rest_api import RateLimitError
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.subscribing import (
     ADA,

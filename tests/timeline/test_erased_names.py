@@ -12,7 +12,7 @@ from django.core.management import call_command
 from django.db import DatabaseError, connection, transaction
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.people import erasure
+from apps.people.users import erasure
 from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit.export import iter_lines
 from apps.timeline.audit.verifier import verify_chain

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django.test import Client
 
-from apps.accounts.audit_log import views
 from apps.accounts.models import Organisation
+from apps.people.audit_log import views
 from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
 from tests.accounts.factories import OrganisationFactory, PersonFactory

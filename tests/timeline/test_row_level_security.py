@@ -12,11 +12,11 @@ from allauth.mfa.models import Authenticator
 from django.db import IntegrityError, ProgrammingError, connection, transaction
 from django.test import Client
 
+from apps.accounts.authentication.sessions import list_active_people
 from apps.accounts.models import Organisation, Person
-from apps.accounts.sessions import list_active_people
-from apps.accounts.sign_in import mfa
 from apps.core.exceptions import ApplicationError
 from apps.incidents.models import Incident
+from apps.people.sign_in import mfa
 from apps.timeline import migration_operations
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation import row_security

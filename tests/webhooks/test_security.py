@@ -8,11 +8,11 @@ from cryptography.fernet import Fernet
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from apps.accounts import lifecycle as accounts
+from apps.accounts.authentication.sessions import reclaim_account
 from apps.accounts.models import IdempotentResponse
-from apps.accounts.people.erasure import erase
 from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
-from apps.accounts.sessions import reclaim_account
 from apps.notifications.models import Notification
+from apps.people.users.erasure import erase
 from apps.providers.connections import key_rotation
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

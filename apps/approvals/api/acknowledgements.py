@@ -10,10 +10,10 @@ from django.conf import settings
 from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.approvals.api.schemas import ApprovalAcknowledgement
 from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import acknowledgements
+from apps.web import rest_api
 
 router = Router(tags=["approvals"])
 

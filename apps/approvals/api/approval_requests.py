@@ -7,7 +7,6 @@ from typing import Annotated
 from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.approvals.api.schemas import ApprovalRequestResponse
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
@@ -16,6 +15,7 @@ from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.core.exceptions import InvalidInputError
+from apps.web import rest_api
 
 router = Router(tags=["approvals"])
 

@@ -12,12 +12,12 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, PendingChangeSummary, ResponseSchema
 from apps.approvals.approver_preview import ApproverPreview, Candidate, SlotPreview
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.descriptions import describe_rule
 from apps.approvals.rules.overlaps import find_overlaps
+from apps.web.rest_api import Formerly, PendingChangeSummary, ResponseSchema
 
 
 class RuleEscalationLevel(ResponseSchema):

@@ -7,16 +7,16 @@ from typing import Annotated, Literal
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.approvals import approver_preview, rule_lifecycle
 from apps.approvals.api.rule_schemas import EligibleApproversResponse, RuleChangeResponse, RuleResponse, RuleSerializer
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import EnvironmentLike
 from apps.approvals.rules.scopes import EnvironmentModel
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, REQUEST_KINDS, SEVERITIES
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rules"])
 RULE_QUERYSET = Rule.objects.select_related("organisation", "service", "environment__service")

@@ -10,10 +10,10 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement, Vote
 from apps.approvals.requests.handlers import get_facts, has_section
 from apps.approvals.voters.involvement import list_involved_people
+from apps.web.rest_api import Formerly, ResponseSchema
 
 VoteDecision = Literal["approve", "reject"]
 RequestState = Literal["open", "granted", "rejected", "expired", "void"]

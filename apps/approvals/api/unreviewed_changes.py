@@ -5,11 +5,11 @@ from __future__ import annotations
 from ninja import Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.approvals.baseline import review
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rules"])
 

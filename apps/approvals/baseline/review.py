@@ -14,7 +14,7 @@ from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import PendingChange, SensitiveChange
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions import get_permissions, may
+from apps.accounts.permissions.checks import get_permissions, may
 from apps.approvals import control_changes, events
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.binding import Binding

@@ -9,7 +9,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass

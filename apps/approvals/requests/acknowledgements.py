@@ -12,7 +12,6 @@ from django.db.models.functions import Now
 from django.http import HttpRequest
 
 from apps.accounts.models import Person, RoleAssignment
-from apps.accounts.rest_api import get_or_404
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.requests.audit import record_request_event
@@ -21,6 +20,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.web.rest_api import get_or_404
 
 BATCH_SIZE = 100
 MAX_REASON_LENGTH = 300

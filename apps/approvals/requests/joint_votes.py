@@ -16,8 +16,8 @@ from django.db import models, transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import can_see
 from apps.approvals import events, permissions
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote

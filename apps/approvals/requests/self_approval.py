@@ -8,7 +8,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.acknowledgements import require_from_roles

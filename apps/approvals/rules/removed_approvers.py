@@ -7,7 +7,6 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts.actors import SCIM
 from apps.accounts.events import (
     GROUP_UNMAPPED,
     PERSON_DEACTIVATED,
@@ -19,6 +18,7 @@ from apps.accounts.events import (
 )
 from apps.accounts.models import Membership, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import APPROVE, PROPOSE
+from apps.accounts.permissions.actors import SCIM
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_participants
 from apps.core.clock import database_now

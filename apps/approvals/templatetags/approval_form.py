@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django import template
 
-from apps.accounts.reauthentication import ReauthenticationMethods, get_methods, has_recent_sign_in
-from apps.accounts.requests import Request
+from apps.accounts.authentication.reauthentication import ReauthenticationMethods, get_methods, has_recent_sign_in
+from apps.web.requests import Request
 
 register = template.Library()
 

@@ -8,8 +8,8 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.approvals.requests import acknowledgements
+from apps.web.requests import Request
 
 
 @require_POST

@@ -12,15 +12,11 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in, save_pending_form
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in, save_pending_form
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.sign_in.allauth_adapter import get_next_url
-from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
-from apps.accounts.visibility import can_see, filter_visible_to
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
@@ -33,6 +29,10 @@ from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.approvals.views.forms import VoteForm, read_submitted_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
+from apps.people.sign_in.allauth_adapter import get_next_url
+from apps.people.sign_in.inline_reauthentication import verify_inline_password
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @dataclass(frozen=True)

@@ -10,13 +10,11 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.authentication.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions.visibility import can_see
 from apps.approvals.break_glass import bypass
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import BreakGlass
@@ -25,6 +23,8 @@ from apps.approvals.views.forms import BreakGlassReviewForm, BreakGlassStartForm
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

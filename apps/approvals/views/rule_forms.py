@@ -8,9 +8,6 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
-from apps.accounts.roles.staffing import find_unused_roles
-from apps.accounts.roles.widgets import RoleCheckboxes
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import EscalationTerms
@@ -21,6 +18,9 @@ from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, split_lines
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.core.pickers.picker import Picker
+from apps.people.roles.staffing import find_unused_roles
+from apps.people.roles.widgets import RoleCheckboxes
+from apps.web.pickers.registry import get_picker
 
 
 class CheckboxListField(forms.MultipleChoiceField):

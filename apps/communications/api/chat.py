@@ -6,10 +6,8 @@ from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.chat import accounts, role_mentions, threads
 from apps.communications.api.schemas import (
     ChatAccountResponse,
@@ -22,6 +20,8 @@ from apps.incidents.models import Severity
 from apps.notifications.models import ChatAccount
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

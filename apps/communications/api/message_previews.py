@@ -6,8 +6,6 @@ from typing import Annotated
 
 from ninja import Field, Router
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.communications.template_preview import TemplateRenderer
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import permissions
@@ -19,6 +17,8 @@ from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.timeline.models import Visibility
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 MAX_LINE_LENGTH = 200

@@ -8,10 +8,10 @@ from uuid import UUID
 from django.http import HttpRequest
 from ninja import Field, Router, Status
 
-from apps.accounts import rest_api
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import reminders
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
+from apps.web import rest_api
 
 router = Router(tags=["approvals"])
 

@@ -6,11 +6,9 @@ from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, filter_visible_to, get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_by_visibility, filter_visible_to, get_internal_visibility
 from apps.communications.api.schemas import NotificationChannelResponse, NotificationResponse, NotificationRuleResponse
 from apps.communications.channels import get_channel_inventory
 from apps.communications.incidents import routes
@@ -21,6 +19,8 @@ from apps.notifications.models import Notification
 from apps.providers.models import Connection
 from apps.status_pages.models import Route, RouteTiming
 from apps.timeline.models import Visibility
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

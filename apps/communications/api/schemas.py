@@ -7,7 +7,6 @@ from uuid import UUID
 
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.chat.models import MentionPolicy
 from apps.incidents.models import Incident
 from apps.notifications.models import ChatAccount, Notification
@@ -16,6 +15,7 @@ from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.removed_references import get_route_warning
 from apps.timeline.models import Visibility
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 
 class NotificationRuleResponse(ResponseSchema):

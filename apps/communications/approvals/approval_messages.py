@@ -6,9 +6,8 @@ from collections.abc import Iterable, Sequence
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.events import REMINDER_SENT
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import get_role_names
@@ -20,6 +19,7 @@ from apps.communications.approvals.reachability import get_pending_approvers
 from apps.incidents.labels import get_label
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
+from apps.people.on_call import schedule
 from apps.rollbacks.commits.code_changes import find_fetched_changes
 from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.models import Rollback

@@ -11,9 +11,8 @@ from django.db.models import Q
 
 from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, get_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.reminders import format_slot_roles
@@ -38,6 +37,7 @@ from apps.notifications.scoped_channels import (
     list_connections,
     list_run_connections,
 )
+from apps.people.on_call import schedule
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState

@@ -10,10 +10,10 @@ from django.core.validators import validate_email
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.chat.role_mentions import resolve_mentions
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents

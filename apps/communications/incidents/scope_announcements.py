@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.conf import settings
 
-from apps.accounts.scopes import Scope
+from apps.accounts.permissions.scopes import Scope
 from apps.chat.incident_channels import request_channel
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread

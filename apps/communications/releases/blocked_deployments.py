@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.releases.failed_verifications import add_fallback_recipients, filter_authorised, list_authors

@@ -9,11 +9,10 @@ from django.conf import settings
 from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
 from apps.accounts.permission_codes import ADMINISTER, PROPOSE
-from apps.accounts.permissions import list_roles_with_permission
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import can_see
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.configuration_models import format_variables
@@ -26,6 +25,7 @@ from apps.health.models import ReleaseObservation
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.people.on_call import schedule
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.conf import settings
 
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome

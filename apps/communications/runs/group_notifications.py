@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable
 from django.conf import settings
 
 from apps.accounts.models import Person
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility, get_internal_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
 from apps.chat import group_progress
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome

@@ -8,8 +8,8 @@ from django.conf import settings
 from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.scopes import Scope, get_scope
-from apps.accounts.visibility import Visibility, get_internal_visibility
+from apps.accounts.permissions.scopes import Scope, get_scope
+from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
 from apps.communications.releases.failed_verifications import build_notice_filter
 from apps.deployments.models import Deployment
 from apps.detection.events import ALARM_REVIEWED

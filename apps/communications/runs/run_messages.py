@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts.visibility import Visibility as ScopeVisibility
+from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
 from apps.approvals.rules.slots import join_names
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject

@@ -8,7 +8,7 @@ from itertools import takewhile
 from django.conf import settings
 
 from apps.accounts.models import Person
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
 from apps.communications.runs.run_messages import format_ended_message, format_ended_subject, format_started_message

@@ -16,10 +16,9 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.scopes import Scope, get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, get_internal_visibility
-from apps.accounts.visibility import Visibility as ScopeVisibility
+from apps.accounts.permissions.scopes import Scope, get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, get_internal_visibility
+from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
@@ -40,6 +39,7 @@ from apps.notifications.personal_messages import RecipientChannels, notify_peopl
 from apps.notifications.scoped_channels import list_run_connections
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.people.on_call import schedule
 from apps.providers.models import Connection
 from apps.rollbacks import events
 from apps.rollbacks.groups import coordinator

@@ -6,7 +6,6 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.name_lists import parse_emails
@@ -17,6 +16,7 @@ from apps.playbooks.editor.form_fields import ListField
 from apps.providers.models import Connection
 from apps.status_pages.models import RouteTiming
 from apps.timeline.models import Visibility
+from apps.web.pickers.registry import get_picker
 
 
 class RouteForm(forms.Form):

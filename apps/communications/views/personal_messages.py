@@ -12,11 +12,9 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
+from apps.accounts.authentication.sessions import describe_user_agent
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.sessions import describe_user_agent
+from apps.accounts.permissions.checks import may
 from apps.approvals.views.approval_requests import get_approval_request
 from apps.communications.approvals import reachability
 from apps.communications.sample_message import send_test_notification
@@ -24,6 +22,8 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.notifications.models import Device, PersonalChannel
 from apps.notifications.people import devices, preferences
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 CHANNEL_CHOICES = [
     (PersonalChannel.MAIL.value, "Email"),

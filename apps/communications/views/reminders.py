@@ -9,12 +9,12 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.approvals.requests import reminders
 from apps.approvals.views.approval_requests import get_approval_request
 from apps.approvals.views.forms import ReminderForm
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.approvals.reachability import find_unreachable_approvers
+from apps.web.requests import Request
 
 
 @require_POST

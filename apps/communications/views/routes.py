@@ -10,10 +10,8 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import filter_by_visibility, filter_visible_to
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_by_visibility, filter_visible_to
 from apps.chat import accounts, role_mentions, threads
 from apps.communications.channels import Channel, get_channel_inventory
 from apps.communications.incidents import routes as notification_routes
@@ -30,6 +28,8 @@ from apps.status_pages.models import Route, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.subscribers import mailing
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 MAX_LISTED_NOTIFICATIONS = 100
 ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__name")

@@ -1,4 +1,4 @@
-"""The parts of the REST API toolkit that need no account. Apps import them through `apps.accounts.rest_api`."""
+"""The parts of the REST API toolkit that need no account. Apps import them through `apps.web.rest_api`."""
 
 from ninja import Schema
 from ninja.params.models import BodyModel, PathModel, QueryModel

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from django import template
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.inbox import build_inbox
 from apps.deployments.models import Environment

@@ -12,9 +12,7 @@ from django.urls import reverse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.core.clock import database_now
 from apps.deployments import lifecycle, permissions
 from apps.deployments.freeze_models import FreezeQuerySet, FreezeState
@@ -22,6 +20,8 @@ from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
 from apps.deployments.lookup import resolve_scope
 from apps.deployments.models import Freeze
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["freezes"])
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.deployments.models import (
     Environment,
     Service,
 )
+from apps.web import rest_api
+from apps.web.requests import Request
 
 
 def get_environment_or_404(request: Request, slug: str, name: str) -> Environment:

@@ -6,7 +6,6 @@ from typing import Self
 
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.deployments.monitoring import (
     MAX_INTERVAL_SECONDS,
     MAX_PATH_LENGTH,
@@ -16,6 +15,7 @@ from apps.deployments.monitoring import (
     Monitoring,
     MonitoringChange,
 )
+from apps.web import rest_api
 
 PATHS_DESCRIPTION = (
     f"At most {MAX_PATHS} paths under the public URL, of {MAX_PATH_LENGTH} characters each. If empty, the version "

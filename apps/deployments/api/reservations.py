@@ -9,17 +9,17 @@ from uuid import UUID
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.deployments import reservations
 from apps.deployments.api.lookup import get_environment_or_404, get_service_url
 from apps.deployments.lookup import resolve_environment, resolve_scope, resolve_service
 from apps.deployments.models import Environment
 from apps.deployments.schedule_models import ReleaseWindow, Reservation
 from apps.deployments.windows import cancel_window, plan_window, summarise_window
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 

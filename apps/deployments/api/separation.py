@@ -5,10 +5,10 @@ from __future__ import annotations
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.deployments.production import separation
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 

@@ -9,7 +9,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.core import icalendar
 from apps.deployments.freeze_schedule import Occurrence
 from apps.deployments.freezes.kill_switch import format_scope

@@ -12,7 +12,7 @@ from django.utils.text import Truncator
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.permissions.checks import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import may_vote

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import ScopedText
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import ScopedText
 from apps.deployments.freezes.kill_switch import format_scope, lock_organisation
 from apps.deployments.models import Environment, EnvironmentConnection, Freeze, FreezeSwitch
 from apps.deployments.production.account_history import record_production_accounts

@@ -14,8 +14,8 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Subquery
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import ScopedText
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import ScopedText
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production
 from apps.deployments.connection_roles import NOTIFICATION_ROLES

@@ -7,9 +7,9 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Person
+from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
 from apps.deployments.production.account_history import AFFECTED_PERMISSIONS

@@ -8,12 +8,12 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.list_pages import search_queryset
 from apps.deployments import archiving, permissions
 from apps.deployments.models import Environment, Freeze, Service
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
+from apps.web.requests import Request
 
 
 @require_GET

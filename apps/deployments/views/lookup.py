@@ -9,8 +9,8 @@ from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect
 from django.urls import reverse
 
-from apps.accounts.requests import Request
 from apps.deployments.models import Environment, Service
+from apps.web.requests import Request
 
 
 class RenamedError(Exception):

@@ -10,8 +10,6 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
 from apps.core.local_times import show_dst_notes
@@ -21,6 +19,8 @@ from apps.deployments.views.lookup import get_environment_or_404, redirect_if_re
 from apps.deployments.views.reservation_forms import ReservationForm, WindowForm
 from apps.deployments.windows import cancel_window, list_windows, plan_window
 from apps.providers.views.forms import call_with_form_errors
+from apps.web import rest_api
+from apps.web.requests import Request
 
 
 @require_POST

@@ -13,13 +13,11 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.baseline.review import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
@@ -30,6 +28,8 @@ from apps.deployments.runner_assignments import list_assigned_runners
 from apps.deployments.views.forms import EditEnvironmentForm, EditServiceForm, EnvironmentForm, ServiceForm
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.providers.models import Connection
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

@@ -4,7 +4,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.deployments.models import Deployment
 from apps.detection import one_click_rollback
 from apps.detection.failed_verifications import find_live_failure

@@ -7,7 +7,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState
 from apps.health.models import VerificationSample

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.deployments.models import Environment
 from apps.drills.schemas import DrillScheduleDetailResponse, DrillScheduleResponse
 from apps.drills.unattended import preconditions, schedules
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["drills"])
 

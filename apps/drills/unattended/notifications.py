@@ -7,9 +7,9 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import can_see
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.models import EnvironmentConnection
 from apps.drills.models import Drill, DrillSchedule, Outcome

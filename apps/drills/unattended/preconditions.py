@@ -6,7 +6,7 @@ The messages are stored on the drill, so they name no other environment.
 from __future__ import annotations
 
 from apps.accounts.permission_codes import DECLARE, PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals.requests.pre_approvals import find_ineligible_approvers
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState

@@ -8,7 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task

@@ -10,7 +10,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle as approval_requests

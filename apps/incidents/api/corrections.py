@@ -6,15 +6,15 @@ from typing import Annotated
 
 from ninja import Field, Router
 
-from apps.accounts import rest_api
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
 from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment
 from apps.incidents import lifecycle, scope
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

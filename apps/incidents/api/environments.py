@@ -8,8 +8,6 @@ from uuid import UUID
 
 from ninja import Field, Router
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lookup
 from apps.deployments.models import Environment, Service, ServiceComponent
@@ -18,6 +16,8 @@ from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import ImpactLevel, Incident
 from apps.incidents.scope_changes import ImpactChange
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

@@ -10,12 +10,9 @@ from django.db.models import Q
 from django.http import StreamingHttpResponse
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.search.query import parse_query
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.deployments.models import Service
 from apps.incidents import corrections, lifecycle, reassessments, scope, scope_changes, streams
 from apps.incidents.api.environments import (
@@ -44,6 +41,9 @@ from apps.incidents.terms import parse_severity_filter
 from apps.timeline import entries
 from apps.timeline.live import stream
 from apps.timeline.schemas import TimelineEventResponse
+from apps.web import rest_api
+from apps.web.requests import Request
+from apps.web.search.query import parse_query
 
 router = Router(tags=["incidents"])
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.incidents import merging
 from apps.incidents.api.schemas import PublicIncidentResponse, VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.incidents.pickers import parse_reference
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

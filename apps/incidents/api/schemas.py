@@ -9,9 +9,7 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.health.status import get_health
 from apps.incidents import impact_history, scope
 from apps.incidents.affected import get_affected_names, list_component_marks
@@ -22,6 +20,8 @@ from apps.incidents.page.situation import rank_suspects
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.recovery import get_recovery
 from apps.incidents.states import IncidentState
+from apps.web.requests import Request
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 
 class IncidentEnvironment(ResponseSchema):

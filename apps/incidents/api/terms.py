@@ -9,11 +9,8 @@ from uuid import UUID
 from django.db import transaction
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
-from apps.accounts.bulk_import import api as import_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.incidents import scope, terms
 from apps.incidents.affected import list_component_marks, mark_affected
 from apps.incidents.api.environments import ComponentImpact, EnvironmentImpact, resolve_components, resolve_impacts
@@ -22,6 +19,9 @@ from apps.incidents.client_import import CLIENT_IMPORT
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.models import Client, Incident
 from apps.incidents.scope_changes import set_impacts
+from apps.web import rest_api
+from apps.web.bulk_import import api as import_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

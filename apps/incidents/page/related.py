@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.on_call.schedule import OnCall, list_on_call
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.deployments.models import Dependency, Service
 from apps.deployments.service_description import list_dependencies
 from apps.incidents import scope
 from apps.incidents.models import Incident
+from apps.people.on_call.schedule import OnCall, list_on_call
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from django.db.models import Prefetch, Q
 
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.incidents import events as incident_events
 from apps.incidents.events import NOTE_ADDED, NoteDetails
 from apps.incidents.models import Attachment, Incident, Note

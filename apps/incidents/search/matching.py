@@ -11,13 +11,18 @@ from django.db.models import Func, IntegerField, Model, OuterRef, Q, QuerySet, T
 from django.db.models.functions import Coalesce
 from django.db.models.lookups import GreaterThanOrEqual
 
-from apps.accounts.actors import Principal
-from apps.accounts.search.candidates import MAX_INTERSECTED_TERMS, IndexLookup, build_candidate_filter, match_recent
-from apps.accounts.search.query import SearchQuery
-from apps.accounts.visibility import Visibility, filter_by_visibility, filter_visible_to, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import (
+    Visibility,
+    filter_by_visibility,
+    filter_visible_to,
+    get_internal_visibility,
+)
 from apps.deployments.models import Service
 from apps.incidents.models import AffectedEnvironment, Incident, IncidentQuerySet
 from apps.incidents.search_models import DocumentKind, SearchDocument
+from apps.web.search.candidates import MAX_INTERSECTED_TERMS, IndexLookup, build_candidate_filter, match_recent
+from apps.web.search.query import SearchQuery
 
 EXTERNAL_KINDS = (DocumentKind.TITLE, DocumentKind.EXTERNAL_UPDATE)
 MIN_PASTED_TERMS = 6

@@ -8,14 +8,14 @@ from uuid import UUID
 from django.db.models import F, Func, Q, Value
 from django.utils.text import Truncator
 
-from apps.accounts.actors import Principal
-from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import ResultKind, SearchResult, search_source
+from apps.accounts.permissions.actors import Principal
 from apps.core.pickers.normalisation import normalise_name
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.search import matching
 from apps.incidents.search_models import DocumentKind
+from apps.web.search.query import SearchQuery
+from apps.web.search.registry import ResultKind, SearchResult, search_source
 
 RESULT_FIELDS = (
     *("organisation", "number", "title", "severity", "state", "declared_at"),

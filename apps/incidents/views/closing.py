@@ -9,10 +9,10 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.core.forms import ReasonForm
 from apps.incidents import lifecycle
 from apps.incidents.views.lookup import get_internal_incident
+from apps.web.requests import Request
 
 
 @require_POST

@@ -10,7 +10,6 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.requests import Request
 from apps.core.forms import ReasonForm, capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import corrections, lifecycle
@@ -18,6 +17,7 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.web.requests import Request
 
 
 @require_http_methods(["GET", "POST"])

@@ -12,9 +12,6 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.registry import get_picker
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
@@ -28,6 +25,9 @@ from apps.incidents.scope_changes import ImpactChange
 from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.web.pickers.registry import get_picker
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 RECOVERED = "recovered"
 

@@ -11,7 +11,6 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.registry import get_picker
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.deployments.models import Environment, ServiceComponent
@@ -21,6 +20,7 @@ from apps.incidents.corrections import FIELD_CLEANERS
 from apps.incidents.models import Client, ImpactLevel, Incident, Severity
 from apps.incidents.page.timeline import DELIVERY_KIND, FILTER_GROUPS, TimelineFilter
 from apps.timeline.event_kinds import list_verbose_kinds
+from apps.web.pickers.registry import get_picker
 
 
 class DeclareForm(forms.Form):

@@ -10,9 +10,7 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api.pagination import paginate_pinned_first
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error, clean_or_raise
 from apps.core.list_pages import ListPage, update_query_string
@@ -33,6 +31,8 @@ from apps.incidents.views.forms import (
 from apps.incidents.views.list_filters import IncidentFilterForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline import entries as audit_entries
+from apps.web.requests import Request
+from apps.web.rest_api.pagination import paginate_pinned_first
 
 
 @require_GET

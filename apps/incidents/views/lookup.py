@@ -10,13 +10,13 @@ from django.http import HttpResponse
 from django.shortcuts import render
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.incidents import scope
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.models import Incident
+from apps.web.requests import Request
 
 
 def get_incident_or_404(request: Request, pk: UUID, *, allow_merged: bool = False) -> Incident:

@@ -12,8 +12,6 @@ from django.shortcuts import redirect
 from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents import notes
@@ -21,6 +19,8 @@ from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.views.forms import NoteForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline.audit_log import get_events_about
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_POST

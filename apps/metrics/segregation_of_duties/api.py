@@ -7,13 +7,13 @@ from datetime import date
 from django.http import HttpResponse
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
-from apps.accounts.audit_log.permissions import may_read_audit_log
-from apps.accounts.requests import Request
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.metrics.segregation_of_duties import bundle, report
 from apps.metrics.segregation_of_duties.schemas import AuditedChangeResponse
 from apps.metrics.selection import build_selection
+from apps.people.audit_log.permissions import may_read_audit_log
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["audit"])
 

@@ -8,8 +8,8 @@ from uuid import UUID
 
 from pydantic import Field
 
-from apps.accounts.rest_api import PreciseTimestamp, ResponseSchema
 from apps.metrics.segregation_of_duties.report import Change
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 CSV_COLUMNS = (
     *("change", "started_at", "environment", "proposed_by", "approved_by", "playbook", "published_by", "rule"),

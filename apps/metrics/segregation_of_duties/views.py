@@ -9,14 +9,14 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.audit_log.permissions import may_read_audit_log
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_response, paginate_history, record_download
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import bundle, report
 from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, iter_csv_rows
 from apps.metrics.selection import Selection, build_selection
+from apps.people.audit_log.permissions import may_read_audit_log
+from apps.web.requests import Request
+from apps.web.rest_api import csv_response, paginate_history, record_download
 
 
 class PeriodForm(forms.Form):

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import lifecycle
 from apps.playbooks.file_format import writer
 from apps.playbooks.file_format.parser import parse_json_text
 from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.web import rest_api
+from apps.web.requests import Request
 
 JSON_TYPES = {"application/json", "text/json"}
 MARKDOWN_TYPES = {"text/markdown", "text/x-markdown"}

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from ninja import Query, Router
 from pydantic import ConfigDict, Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import lifecycle, permissions
 from apps.playbooks.api.git_schemas import (
@@ -27,6 +25,8 @@ from apps.playbooks.git.comparison import compare_files, find_latest_revisions, 
 from apps.playbooks.git.files import Checkout, PlaybookFile
 from apps.playbooks.models import Playbook
 from apps.playbooks.publication import Justifications
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 MAX_FILES = 200

@@ -10,7 +10,6 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.models import Organisation
 from apps.playbooks import library
 from apps.playbooks.api.schemas import PlaybookFinding, PlaybookSource, get_revision_url
@@ -21,6 +20,7 @@ from apps.playbooks.git.conflicts import ConflictCode
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.review import get_open_requests
 from apps.playbooks.states import RevisionState
+from apps.web import rest_api
 
 VERSION_DESCRIPTION = "An opaque value that changes with every save. Send it as `base_version`."
 

@@ -9,14 +9,14 @@ from django.urls import reverse
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.deployments.lookup import resolve_service
 from apps.playbooks import permissions
 from apps.playbooks.definition.vocabulary import Recommendation, Symptom
 from apps.playbooks.library import get_decision_matrix
 from apps.playbooks.matrix.matrix import Symptoms, filter_by_service, rule_matches
 from apps.playbooks.matrix_overview import MatrixLine, build_lines, get_conflicts_by_row
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 

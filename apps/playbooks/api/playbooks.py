@@ -6,8 +6,6 @@ from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.playbooks import library, lifecycle, permissions, review, upkeep
 from apps.playbooks.api.bodies import (
     OPENAPI_REQUEST_BODY,
@@ -26,6 +24,8 @@ from apps.playbooks.linter.linter import build_report
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook
 from apps.playbooks.publication import Justifications
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 

@@ -11,7 +11,6 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.approvals.voters.voters import list_open_slots
 from apps.playbooks import library, upkeep
 from apps.playbooks.file_format import writer
@@ -19,6 +18,7 @@ from apps.playbooks.git import sources
 from apps.playbooks.models import GitSource, Playbook, Revision
 from apps.playbooks.publication import lint_revision
 from apps.playbooks.review import OpenReview, find_open_review, list_open_reviews
+from apps.web import rest_api
 
 DEFINITION_DESCRIPTION = "The parsed playbook, in the format of the playbook JSON Schema. Default values are omitted."
 

@@ -9,8 +9,8 @@ from typing import Any, cast
 
 from django import forms
 
-from apps.accounts.roles.widgets import RoleCheckboxes, RoleSelect
 from apps.core.parsing.form_fields import DurationField
+from apps.people.roles.widgets import RoleCheckboxes, RoleSelect
 from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.editor.condition_field import ConditionsField

@@ -10,8 +10,8 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Person
+from apps.accounts.permissions.actors import Principal
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.playbook import Definition

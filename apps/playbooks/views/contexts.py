@@ -7,7 +7,7 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.approvers import list_approver_roles

@@ -11,7 +11,6 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.requests import Request
 from apps.approvals.permissions import get_role_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library
@@ -25,6 +24,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.playbooks.views import presenters
 from apps.playbooks.views.playbooks import get_editable_playbook
+from apps.web.requests import Request
 
 SESSION_KEY = "converted_step"
 

@@ -9,8 +9,6 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
-from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.core.pickers.form_fields import PickerField, bind_pickers
@@ -20,6 +18,8 @@ from apps.playbooks.editor import drafts, starters
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.yaml_text.problems import Problem
 from apps.playbooks.yaml_text.writer import emit
+from apps.web.pickers.registry import get_picker
+from apps.web.requests import Request
 
 
 class StarterForm(forms.Form):

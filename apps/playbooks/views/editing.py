@@ -12,7 +12,6 @@ from django.urls import reverse
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
 from apps.core.editing.forms import is_autosave, render_autosave
 from apps.core.exceptions import NotFoundError
 from apps.playbooks import library, permissions
@@ -23,6 +22,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.views import publishing
 from apps.playbooks.views.playbooks import get_editable_playbook
 from apps.playbooks.views.preview import build_preview_context
+from apps.web.requests import Request
 
 
 @require_http_methods(["GET", "POST"])

@@ -6,13 +6,13 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
 from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.library import MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE, render_markdown
 from apps.playbooks.models import Revision
 from apps.playbooks.printing.elements import parse_printed_playbook
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

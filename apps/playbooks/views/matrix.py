@@ -6,12 +6,12 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
-from apps.accounts.requests import Request
 from apps.core.list_pages import search_list
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.library import get_decision_matrix
 from apps.playbooks.matrix_overview import build_lines, get_conflicts_by_row, get_search_text
+from apps.web.requests import Request
 
 
 @require_GET

@@ -11,8 +11,6 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list
 from apps.playbooks import library, permissions
@@ -21,6 +19,8 @@ from apps.playbooks.editor.message_form import MessageForm
 from apps.playbooks.editor.message_preview import list_placeholders
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.editing import build_header_context, handle_form
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 MAX_EXPANDED_TEMPLATES = 10
 

@@ -8,14 +8,14 @@ from django.http import HttpResponse, JsonResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.list_pages import search_queryset
 from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.git import sources
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 SEARCH_FIELDS = ("name", "slug", "published__content")
 PLAYBOOK_QUERYSET = Playbook.objects.select_related(

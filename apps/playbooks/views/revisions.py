@@ -9,8 +9,6 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.approvals.baseline.review import describe_effect_on
 from apps.approvals.views.approval_requests import build_decision_context, may_view_request
 from apps.core.exceptions import ApplicationError
@@ -21,6 +19,8 @@ from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts, publishing
 from apps.playbooks.views.playbooks import PLAYBOOK_QUERYSET
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_GET

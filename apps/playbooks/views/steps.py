@@ -9,7 +9,6 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError
 from apps.playbooks.editor import drafts, step_actions, step_order
 from apps.playbooks.editor.draft_form import read_base
@@ -20,6 +19,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.views.conversions import build_conversion_context, redirect_with_error
 from apps.playbooks.views.editing import handle_form, render_editor
 from apps.playbooks.views.playbooks import get_editable_playbook
+from apps.web.requests import Request
 
 REMOVED_STEP_KEY = "removed_step"  # in the session, so that the next page can offer to undo
 

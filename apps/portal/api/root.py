@@ -18,16 +18,6 @@ from ninja.operation import Operation
 from ninja.parser import Parser
 from pydantic import BaseModel
 
-from apps.accounts import middleware, rest_api
-from apps.accounts.access.api import router as access
-from apps.accounts.access_review.api import router as access_review
-from apps.accounts.audit_log.api import router as audit_log
-from apps.accounts.on_call.api import router as on_call
-from apps.accounts.on_call.working_days_api import router as holidays
-from apps.accounts.people.api import router as accounts
-from apps.accounts.requests import Request
-from apps.accounts.roles.api import router as roles
-from apps.accounts.search.api import router as search
 from apps.approvals.api.acknowledgements import router as acknowledgements
 from apps.approvals.api.approval_requests import router as approvals
 from apps.approvals.api.break_glass import router as break_glass
@@ -53,6 +43,13 @@ from apps.incidents.api.terms import router as terms
 from apps.metrics.api import router as metrics
 from apps.metrics.segregation_of_duties.api import router as segregation_of_duties
 from apps.paging.api import router as pages
+from apps.people.access.api import router as access
+from apps.people.access_review.api import router as access_review
+from apps.people.audit_log.api import router as audit_log
+from apps.people.on_call.api import router as on_call
+from apps.people.on_call.working_days_api import router as holidays
+from apps.people.roles.api import router as roles
+from apps.people.users.api import router as accounts
 from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
@@ -79,6 +76,9 @@ from apps.status_pages.api.maintenance import router as maintenance
 from apps.status_pages.api.public_page import router as status_page
 from apps.status_pages.api.subscribers import router as subscribers
 from apps.status_pages.api.updates import router as communications
+from apps.web import middleware, rest_api
+from apps.web.requests import Request
+from apps.web.search.api import router as search
 from apps.webhooks.api import router as webhook_endpoints
 from apps.webhooks.openapi import add_webhooks
 from rollback_portal.distribution import VERSION

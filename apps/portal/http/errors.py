@@ -13,8 +13,6 @@ from django.http.response import HttpResponseBase
 from django.template.loader import render_to_string
 from django.utils.deprecation import MiddlewareMixin
 
-from apps.accounts import middleware
-from apps.accounts.rest_api import RateLimitError, problem_response
 from apps.core.api.problems import scim_error_response
 from apps.core.base_path import is_api_path, is_scim_path
 from apps.core.database_errors import is_connection_error
@@ -22,6 +20,8 @@ from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.portal.backup.restore_lock import is_restore_running
 from apps.portal.http.request_body import get_limit_megabytes
 from apps.portal.http.server_errors import count_write_error
+from apps.web import middleware
+from apps.web.rest_api import RateLimitError, problem_response
 
 logger = logging.getLogger("apps.errors")
 # The COMMIT's result may have been lost, or a later COMMIT of the request may have failed: the outcome is unknown.

@@ -16,9 +16,9 @@ from django.core.exceptions import RequestDataTooBig
 from django.core.handlers.asgi import ASGIRequest
 from django.db import connections
 
-from apps.accounts.upload_auth import is_authenticated
 from apps.portal.views import webhooks
 from apps.providers.views import runner_protocol
+from apps.web.upload_auth import is_authenticated
 
 TOO_LARGE_SCOPE_KEY = "portal.too_large"  # set in the ASGI scope of a truncated request
 BYTES_PER_MEGABYTE = 1_048_576

@@ -16,13 +16,13 @@ from django.utils import timezone
 from psycopg.conninfo import make_conninfo
 
 from apps.accounts.models import Organisation
-from apps.accounts.people.invitations import is_email_configured
 from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.checks.probe_interval import measure_intervals
 from apps.core.clock import database_now, format_timestamp
 from apps.core.database_errors import is_connection_error, log_database_error
 from apps.demo import people
+from apps.people.users.invitations import is_email_configured
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.database.pooler_check import detect_pooler
 from apps.portal.database.version import major_version, version_error

@@ -23,7 +23,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.checks.probe import IS_CONTINUOUS, get_due_probes

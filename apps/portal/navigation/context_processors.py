@@ -12,14 +12,14 @@ from django.utils import timezone
 from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
-from apps.accounts.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.demo.access import has_controls
 from apps.demo.bar import build_bar
 from apps.portal.navigation.menu import build_navigation
 from apps.portal.navigation.sidebar import build_sidebar
+from apps.web.requests import Request
+from apps.web.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
 from rollback_portal.distribution import VERSION
 
 
@@ -75,14 +75,14 @@ def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingIte
         url = reverse("approvals:list") + "#debts"  # the anchor of the pending acknowledgements
         yield PendingItem(f"Acknowledge: {title}", url)
     for invitee in request.invitations:
-        yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("accounts:invitations"))
+        yield PendingItem(f"Invitation to join {invitee.organisation.name}", reverse("people:invitations"))
 
 
 def _get_shell_urls() -> dict[str, str]:
     return {
         "home_url": reverse("incidents:home"),
-        "profile_url": reverse("accounts:profile"),
-        "switch_url": reverse("accounts:switch_organisation"),
+        "profile_url": reverse("people:profile"),
+        "switch_url": reverse("people:switch_organisation"),
         "sign_out_url": reverse("account_logout"),
         "sign_in_url": reverse("account_login"),
     }

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from apps.accounts.actors import Actor, Principal
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.search.query import SearchQuery
-from apps.accounts.search.registry import ResultKind, SearchResult, search_source
+from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions.checks import may
 from apps.core.base_path import with_base_path, without_base_path
 from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
 from apps.incidents.permissions import can_see_internal, may_declare
 from apps.playbooks.permissions import may_edit
 from apps.portal.navigation.menu import MENU_PAGES, find_section, list_allowed_pages
+from apps.web.search.query import SearchQuery
+from apps.web.search.registry import ResultKind, SearchResult, search_source
 
 
 class Action(NamedTuple):

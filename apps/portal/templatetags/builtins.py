@@ -10,11 +10,11 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.accounts import form_origin
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
 from apps.portal.templatetags import assets, charts, column_charts, formatting, marks, times
 from apps.status_pages import status_labels
+from apps.web import form_origin
 from rollback_portal.distribution import format_command
 
 register = template.Library()

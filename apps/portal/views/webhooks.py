@@ -13,12 +13,12 @@ from django.urls import Resolver404, resolve
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
-from apps.accounts import rest_api
-from apps.accounts.middleware import translate_write_conflict
-from apps.accounts.rest_api import problem_response
 from apps.detection import alerts
 from apps.providers.connections import rejections, webhooks
 from apps.providers.models import RejectionReason
+from apps.web import rest_api
+from apps.web.middleware import translate_write_conflict
+from apps.web.rest_api import problem_response
 from apps.webhooks.sending import USER_AGENT
 from rollback_portal.sdk.webhook_signatures import PayloadError, WebhookScheme
 

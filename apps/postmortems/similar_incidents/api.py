@@ -8,13 +8,13 @@ from uuid import UUID
 from django.conf import settings
 from ninja import Field, Router
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.postmortems.similar_incidents.resolutions import RootCause, SimilarIncident, list_similar_incidents
 from apps.rollbacks.models import Rollback
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.actors import Principal
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
 from apps.incidents.models import Incident

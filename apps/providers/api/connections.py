@@ -12,8 +12,6 @@ from django.urls import reverse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.providers import permissions, registry
 from apps.providers.api.provider_schemas import ProviderResponse
 from apps.providers.connections import (
@@ -25,6 +23,8 @@ from apps.providers.connections import (
 )
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
+from apps.web import rest_api
+from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.app_manifest import AppManifest
 
 router = Router(tags=["connections"])

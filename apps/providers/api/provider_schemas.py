@@ -8,7 +8,7 @@ from typing import Annotated, Self
 
 from pydantic import Field
 
-from apps.accounts import rest_api
+from apps.web import rest_api
 from rollback_portal.sdk import declarations
 from rollback_portal.sdk.contract import Provider
 

@@ -14,12 +14,12 @@ from django.utils import timezone
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.actors import Principal
-from apps.accounts.requests import Request
+from apps.accounts.permissions.actors import Principal
 from apps.providers import permissions
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import lifecycle, summaries
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["runners"])
 ENVIRONMENTS_HELP = "Environments that may use the runner, as `service/environment`, `service/*` or `environment`."

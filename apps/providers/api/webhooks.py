@@ -10,12 +10,12 @@ from uuid import UUID
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.providers import permissions
 from apps.providers.connections import field_mapping
 from apps.providers.connections.rejections import get_visible_rejections
 from apps.providers.models import Connection, RejectedDelivery, RejectionReason
+from apps.web import rest_api
+from apps.web.requests import Request
 from rollback_portal.sdk.alerts import Alert
 
 router = Router(tags=["connections"])

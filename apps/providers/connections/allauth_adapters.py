@@ -17,7 +17,7 @@ from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 from django.contrib.auth.base_user import AbstractBaseUser
 
 from apps.accounts.models import User
-from apps.accounts.sign_in import single_sign_on
+from apps.people.sign_in import single_sign_on
 from apps.providers.connections import credentials
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError

@@ -13,7 +13,7 @@ from weakref import WeakValueDictionary
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.providers import events
 from apps.providers.connections import validate
 from apps.providers.connections.changes import track_change

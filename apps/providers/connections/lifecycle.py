@@ -14,9 +14,9 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from apps.accounts.actors import Actor, Principal
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation
+from apps.accounts.permissions.actors import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions
 from apps.providers.connections import checking, credential_release, destinations, validate

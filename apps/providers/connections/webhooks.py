@@ -24,14 +24,15 @@ from django.db import transaction
 from django.dispatch import Signal
 from django.urls import reverse
 
-from apps.accounts import attempt_counter, rest_api
-from apps.accounts.rest_api import RateLimitError
+from apps.accounts.authentication import attempt_counter
 from apps.core.discovery import discover
 from apps.core.ids import new_id
 from apps.providers import events, registry
 from apps.providers.connections import credentials, rejections
 from apps.providers.models import Connection, Receipt, RejectionReason
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.web import rest_api
+from apps.web.rest_api import RateLimitError
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, PayloadError, WebhookScheme
 
 logger = logging.getLogger(__name__)

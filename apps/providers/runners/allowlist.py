@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from uuid import UUID
 
-from apps.accounts.actors import Actor
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
+from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import InvalidInputError
 from apps.providers import events
 from apps.providers.models import Connection, Runner

@@ -13,8 +13,8 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models.functions import Now
 
-from apps.accounts.actors import Actor
 from apps.accounts.models import Organisation, Person
+from apps.accounts.permissions.actors import Actor
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import encryption, events, permissions

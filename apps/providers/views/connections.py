@@ -13,10 +13,9 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry
 from apps.providers.connections import (
@@ -42,6 +41,7 @@ from apps.providers.views.forms import (
     build_check_forms,
 )
 from apps.providers.views.runner_forms import list_selectable_runners
+from apps.web.requests import Request
 from rollback_portal.sdk.contract import Provider
 
 USAGE_SEARCH_FIELDS = ("environment__service__name", "environment__name", "role")

@@ -10,14 +10,14 @@ from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.views.decorators.http import require_http_methods
 
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.accounts.models import Person
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
 from apps.providers import permissions
 from apps.providers.connections import field_mapping, lifecycle
 from apps.providers.models import Connection
 from apps.providers.views.connections import visible_connections
 from apps.providers.views.forms import EditConnectionForm, call_with_form_errors
+from apps.web.requests import Request
 
 MAX_PREVIEWED_ALERTS = 10
 

@@ -8,11 +8,11 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Organisation
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import paginate_history
 from apps.providers import permissions, registry
 from apps.providers.connections.rejections import get_visible_rejections
 from apps.providers.models import Connection, RejectionReason
+from apps.web.requests import Request
+from apps.web.rest_api import paginate_history
 
 
 class RejectionFilterForm(forms.Form):

@@ -15,13 +15,13 @@ from django.urls import Resolver404, resolve
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
-from apps.accounts import attempt_counter
-from apps.accounts.rate_limits import get_client_ip
-from apps.accounts.rest_api import RateLimitError
+from apps.accounts.authentication import attempt_counter
+from apps.accounts.authentication.rate_limits import get_client_ip
 from apps.core.exceptions import ApplicationError
 from apps.providers.models import Runner
 from apps.providers.runners import exchange, lifecycle, long_polls, messages
 from apps.timeline.isolation import row_security
+from apps.web.rest_api import RateLimitError
 from rollback_portal.sdk.runners import JobKind
 
 MAX_LARGE_RESULT_BYTES = 16 * 1_048_576

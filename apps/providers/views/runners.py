@@ -14,15 +14,15 @@ from django.utils import timezone
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
 from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners import allowlist, installation, lifecycle, summaries
 from apps.providers.views.forms import call_with_form_errors
 from apps.providers.views.runner_forms import RunnerForm
+from apps.web.requests import Request
 from rollback_portal.sdk.runners import JobKind
 
 # Where a user who adds a runner in the middle of another task continues: the value of `?from=`.

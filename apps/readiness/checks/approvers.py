@@ -10,7 +10,6 @@ from uuid import UUID
 from django.db.models import Q
 from django.urls import reverse
 
-from apps.accounts import rest_api
 from apps.accounts.models import Person, Token
 from apps.accounts.permission_codes import PROPOSE
 from apps.approvals.models import ApprovalRequest
@@ -31,6 +30,7 @@ from apps.rollbacks.advice import dry_run
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.plan_types import ApprovalTerms
+from apps.web import rest_api
 
 MAX_LISTED_NAMES = 3
 
@@ -71,7 +71,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     proposer_ids = _get_proposer_ids(context)
     if not proposer_ids:
         message = "No one has permission to propose a rollback here."
-        fix = Fix("Give someone a role that can propose rollbacks.", reverse("accounts:people"))
+        fix = Fix("Give someone a role that can propose rollbacks.", reverse("people:people"))
         yield CheckResult(
             CheckName.APPROVERS, ReadinessState.NOT_READY, message, _get_cause(context, "no_proposer"), fix
         )
@@ -216,7 +216,7 @@ def _check_sign_in(
     invited_proposer_ids = proposer_ids - joined_proposer_ids
     invited_names = _format_names(invited_voter_ids | invited_proposer_ids)
     message = f"Too few users can sign in to propose and approve it. Not joined yet: {invited_names}."
-    fix = Fix("Send their invitations again, or give the role to someone else.", reverse("accounts:people"))
+    fix = Fix("Send their invitations again, or give the role to someone else.", reverse("people:people"))
     return CheckResult(
         CheckName.APPROVERS, ReadinessState.AT_RISK, message, _get_cause(context, "approver_invited"), fix
     )

@@ -29,7 +29,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         )
         return
 
-    schedule_url = reverse("accounts:on_call")
+    schedule_url = reverse("people:on_call")
     on_call = [person for level in recipients.ON_CALL_LEVELS for person in recipients.list_members(level, environment)]
     if not on_call:
         fix = Fix("Add an on-call schedule, or connect a pager to the environment.", schedule_url)

@@ -17,7 +17,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Coalesce, Now
 
 from apps.accounts.models import Organisation
-from apps.accounts.scopes import get_scope
+from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.clock import database_now, is_recent
 from apps.core.ids import new_id

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.on_call import schedule
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.releases.failed_verifications import list_authors
 from apps.communications.runner_outages import list_administrators
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.people.on_call import schedule
 from apps.providers.models import Connection
 from apps.providers.runners.outages import get_runners_in_use
 from apps.readiness.checks.connection_problems import get_runner_cause

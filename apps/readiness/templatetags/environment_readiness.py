@@ -5,7 +5,7 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.deployments.models import Environment
 from apps.readiness import current
 

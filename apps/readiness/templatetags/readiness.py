@@ -11,7 +11,7 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.deployments.models import Environment
 from apps.readiness import current, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from ninja import Router
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.deployments import archiving
 from apps.deployments.models import Environment, Service
 from apps.releases.api.schemas import (
@@ -13,6 +11,8 @@ from apps.releases.api.schemas import (
     ServiceResponse,
 )
 from apps.releases.api.services import get_service
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 ENVIRONMENT_PATH = "/services/{slug}/environments/{name}"

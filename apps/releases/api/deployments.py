@@ -7,10 +7,7 @@ from typing import Annotated, Any, Literal, TypeVar
 from ninja import Query, Router, Status
 from pydantic import ConfigDict, Field
 
-from apps.accounts import rest_api
-from apps.accounts.bulk_import import api as import_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
 from apps.deployments import lifecycle, permissions
 from apps.deployments.api.freezes import router as freeze_router
@@ -40,6 +37,9 @@ from apps.releases.targets.eligibility import annotate_eligibility
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.tracking.registration import poll_and_register
 from apps.releases.views.service_page import get_traffic_split
+from apps.web import rest_api
+from apps.web.bulk_import import api as import_api
+from apps.web.requests import Request
 
 EnvironmentResponseT = TypeVar("EnvironmentResponseT", bound=EnvironmentResponse)
 EnvironmentKind = Annotated[str, rest_api.OneOf(ENVIRONMENT_KINDS, any_case=True)]

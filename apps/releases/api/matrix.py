@@ -9,14 +9,14 @@ from uuid import UUID
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.deployments import permissions
 from apps.deployments.api.lookup import get_service_url
 from apps.deployments.models import Service
 from apps.releases.api.schemas import LiveRelease, RolledBackElsewhere
 from apps.releases.matrix import CellState, MatrixCell, MatrixColumn, MatrixRow, build_matrix
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 

@@ -10,12 +10,12 @@ from uuid import UUID
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
 from apps.deployments.api.lookup import get_environment_or_404
 from apps.releases.gate import redeployment
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 REDEPLOYMENTS_PATH = "/services/{slug}/environments/{name}/redeployments"

@@ -10,10 +10,9 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field, JsonValue
 
-from apps.accounts import rest_api
-from apps.accounts.actors import Principal
-from apps.accounts.scopes import Scope, get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.scopes import Scope, get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility
 from apps.deployments.api.lookup import get_service_url
 from apps.deployments.api.monitoring import MonitoringSettings
 from apps.deployments.models import Dependency, Deployment, Environment, Service
@@ -24,6 +23,7 @@ from apps.releases.targets.eligibility import TargetStatus, get_eligibility
 from apps.releases.tracking.live_release import get_held_deployment
 from apps.releases.tracking.live_status import get_live_status
 from apps.releases.tracking.traffic import TrafficSlot
+from apps.web import rest_api
 
 
 class LiveRelease(rest_api.ResponseSchema):

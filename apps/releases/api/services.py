@@ -7,9 +7,7 @@ from typing import Annotated
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.deployments import permissions, service_description
 from apps.deployments.models import Service
 from apps.releases.api.lookup import prefetch_service_details
@@ -17,6 +15,8 @@ from apps.releases.api.matrix import router as matrix_router
 from apps.releases.api.schemas import (
     ServiceResponse,
 )
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 router.add_router("", matrix_router)

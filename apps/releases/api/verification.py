@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import NotFoundError
 from apps.deployments import permissions, validation
 from apps.deployments.lookup import resolve_deployment_id, resolve_environment, resolve_service
@@ -24,6 +22,8 @@ from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.tracking.reverification import verify_again
+from apps.web import rest_api
+from apps.web.requests import Request
 
 HOST_TIMEOUT_SECONDS = 8.0  # within the time for which a client waits
 

@@ -7,8 +7,8 @@ from enum import StrEnum
 
 from django.db.models import Q
 
-from apps.accounts.scopes import Scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.deployments.models import Deployment, Environment, Release
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from uuid import UUID
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.verification import VerificationState

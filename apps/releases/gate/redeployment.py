@@ -16,8 +16,8 @@ from django.utils.text import capfirst
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions import list_roles_with_permission
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle as approval_requests

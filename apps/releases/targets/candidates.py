@@ -11,7 +11,7 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 from django.utils.text import capfirst
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.image_models import ImageReport, ImageState
 from apps.deployments.models import Deployment, Environment

@@ -23,8 +23,8 @@ from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subqu
 from django.db.models.functions import Cast, Coalesce, JSONObject, Now
 from django.db.models.lookups import Exact, GreaterThan, In
 
-from apps.accounts.scopes import Scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.core.database_functions import database_function
 from apps.deployments import events
 from apps.deployments.environment_kinds import non_production_filter

@@ -11,15 +11,10 @@ from uuid import UUID
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
-from apps.accounts.bulk_import.columns import Column
-from apps.accounts.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
-from apps.accounts.bulk_import.table import Row
-from apps.accounts.bulk_import.timestamps import TIMESTAMP_QUALIFIER_COLUMNS, read_timestamp
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.pickers.registry import get_picker
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import starts_with_date
@@ -32,6 +27,11 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.versions import list_spellings
 from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.tracking.registration import register_deployment
+from apps.web.bulk_import.columns import Column
+from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
+from apps.web.bulk_import.table import Row
+from apps.web.bulk_import.timestamps import TIMESTAMP_QUALIFIER_COLUMNS, read_timestamp
+from apps.web.pickers.registry import get_picker
 
 COLUMNS = (
     Column("version", (

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.bulk_import.columns import Column, Selection, normalise_heading
-from apps.accounts.bulk_import.statuses import is_null, normalise_status, parse_boolean, read_flag
-from apps.accounts.bulk_import.table import Cell, Row
+from apps.web.bulk_import.columns import Column, Selection, normalise_heading
+from apps.web.bulk_import.statuses import is_null, normalise_status, parse_boolean, read_flag
+from apps.web.bulk_import.table import Cell, Row
 
 # Values are normalised like headings, so “in_progress” and “In progress” are the same.
 GOOD_STATUSES = frozenset(

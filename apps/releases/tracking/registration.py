@@ -11,7 +11,7 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.archive_guard import require_locked_active

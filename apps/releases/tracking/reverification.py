@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from apps.accounts.actors import Actor
+from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
 from apps.deployments.archive_guard import require_locked_active

@@ -8,7 +8,6 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
 from apps.deployments.models import Environment
@@ -16,6 +15,7 @@ from apps.deployments.views.lookup import get_environment_or_404, redirect_if_re
 from apps.providers.views.forms import call_with_form_errors
 from apps.releases.gate import redeployment
 from apps.releases.tracking.live_release import get_active_pin
+from apps.web.requests import Request
 
 
 class RedeploymentForm(forms.Form):

@@ -11,8 +11,8 @@ from django.db.models import F
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
 from apps.deployments.models import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
 from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses

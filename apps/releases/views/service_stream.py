@@ -8,15 +8,15 @@ from django.template.loader import render_to_string
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import get_internal_visibility, get_visibility, parse_visibility_key
+from apps.accounts.permissions.visibility import get_internal_visibility, get_visibility, parse_visibility_key
 from apps.deployments import permissions
 from apps.deployments.models import Service
 from apps.releases.matrix import build_matrix
 from apps.releases.views.service_page import build_environment_panels
 from apps.timeline.live import stream
 from apps.timeline.models import Event
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 TOPIC = "service"
 SUBJECT_KINDS = {"environment", "deployment", "release"}

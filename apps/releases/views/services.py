@@ -10,8 +10,7 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.list_pages import search_queryset
 from apps.deployments import archiving, permissions, service_description
@@ -32,6 +31,7 @@ from apps.releases.tracking.reverification import verify_again
 from apps.releases.views.forms import DeploymentForm, VerdictForm
 from apps.releases.views.service_page import build_environment_panels
 from apps.timeline.live.stream import get_latest_seq
+from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
 SERVICE_SEARCH_FIELDS = ("name", "slug")

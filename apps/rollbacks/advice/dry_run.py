@@ -13,8 +13,8 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import can_see
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import describe_requirement
 from apps.core.exceptions import InvalidInputError, NotFoundError

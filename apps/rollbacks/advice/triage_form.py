@@ -10,7 +10,6 @@ from django import forms
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.pickers.registry import get_picker
 from apps.playbooks.definition.vocabulary import Symptom
 from apps.playbooks.library import get_decision_matrix
 from apps.playbooks.matrix.matrix import (
@@ -23,6 +22,7 @@ from apps.playbooks.matrix.matrix import (
     get_percent_boundaries,
 )
 from apps.playbooks.matrix.wording import SYMPTOM_LABELS, format_percent_range
+from apps.web.pickers.registry import get_picker
 from rollback_portal.sdk.durations import format_duration
 
 UNKNOWN = ""

@@ -6,10 +6,8 @@ from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.incidents import scope
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
 from apps.incidents.duplicates import get_unmerged_or_404
@@ -20,6 +18,8 @@ from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_d
 from apps.rollbacks.advice.ranking import RecoveryStrategy
 from apps.rollbacks.api.schemas.advice import AdviceResponse
 from apps.timeline.schemas import EventResponse
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["incidents"], by_alias=True)
 

@@ -6,8 +6,6 @@ from typing import Annotated, Any
 
 from ninja import Field, Query, Router
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import lookup
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
@@ -19,6 +17,8 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.lookups import get_revision_or_404
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.api.schemas.dry_runs import DryRunResponse
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 

@@ -7,11 +7,9 @@ from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import NotFoundError
 from apps.deployments import lookup
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
@@ -24,6 +22,8 @@ from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rollbacks"], by_alias=True)
 

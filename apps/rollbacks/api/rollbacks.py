@@ -9,11 +9,9 @@ from uuid import UUID
 from django.http import HttpResponse
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.approvals.ballot import Ballot
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
@@ -33,6 +31,8 @@ from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.available_playbooks import select_only_applicable
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import RollbackState
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rollbacks"], by_alias=True)
 RESPONSE_RELATIONS = (  # related objects that `RollbackResponse` reads

@@ -11,9 +11,7 @@ from django.urls import reverse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.dual_control import PendingChange
-from apps.accounts.requests import Request
 from apps.databases import exemptions
 from apps.databases.evidence import Database
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
@@ -24,6 +22,8 @@ from apps.releases.targets.identifiers import get_by_identifier
 from apps.rollbacks.advice.schema_report import build_report
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.planning.plan_types import SchemaVerdictSpec
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rollbacks"], by_alias=True)
 SCHEMA_PATH = "/services/{slug}/environments/{name}/schema"

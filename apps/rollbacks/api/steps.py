@@ -6,8 +6,6 @@ from collections.abc import Callable
 
 from ninja import Field, Router, Status
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import NotFoundError
 from apps.rollbacks import permissions
@@ -28,6 +26,8 @@ from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.states import StepState
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["rollbacks"], by_alias=True)
 

@@ -9,7 +9,7 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.accounts import attempt_counter
+from apps.accounts.authentication import attempt_counter
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError

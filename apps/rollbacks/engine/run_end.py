@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.accounts.visibility import NO_VISIBILITY
+from apps.accounts.permissions.visibility import NO_VISIBILITY
 from apps.deployments.models import FreezeSwitch
 from apps.releases.tracking.live_release import lift_pin
 from apps.rollbacks import checklists, events, paused_runs, recovery

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from django.db import transaction
 from django.db.models import prefetch_related_objects
 
-from apps.accounts.actors import Actor
 from apps.accounts.models import Person
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.joint_votes import require_participant

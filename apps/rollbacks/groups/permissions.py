@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apps.accounts.actors import Actor
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions.visibility import can_see
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.rollbacks.groups.status import SETTLED_STATES, GroupStatus
 from apps.rollbacks.models import Rollback

@@ -11,7 +11,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.permissions.checks import list_roles_with_permission
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import get_effective_terms

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from apps.accounts.visibility import NO_VISIBILITY
+from apps.accounts.permissions.visibility import NO_VISIBILITY
 from apps.approvals.rules.matching import ChangeTarget, EnvironmentScope, is_production
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError

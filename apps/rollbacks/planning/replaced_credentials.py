@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
-from apps.accounts.people.duplicate_accounts import get_cached_duplicates
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import PermissionResult, deny
+from apps.people.users.duplicate_accounts import get_cached_duplicates
 from apps.providers import events
 from apps.providers.connections.credentials import get_withheld_reason
 from apps.providers.models import Connection

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.models import Rollback, Step

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions.checks import may
 from apps.approvals.models import ApprovalRequest
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.commits.builds import get_build_details

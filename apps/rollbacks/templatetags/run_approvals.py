@@ -5,12 +5,12 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.approvals.models import ApprovalRequest
 from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.web.requests import Request
 
 register = template.Library()
 register.filter("planned_losses", list_planned_losses)

@@ -13,14 +13,13 @@ from django.shortcuts import redirect, render
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
+from apps.people.sign_in.inline_reauthentication import verify_inline_password
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Plan, Rollback
@@ -30,6 +29,7 @@ from apps.rollbacks.views.forms import PlanVoteForm
 from apps.rollbacks.views.panel import build_page_context, get_return_url
 from apps.rollbacks.views.run_page import with_page_relations
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
+from apps.web.requests import Request
 
 
 @sensitive_post_parameters("password")

@@ -12,8 +12,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
@@ -28,6 +27,7 @@ from apps.rollbacks.advice.triage_form import TriageForm, get_declaration_contex
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.views.environment_selection import EnvironmentSelection, select_environment
 from apps.rollbacks.views.forms import StrategyForm
+from apps.web.requests import Request
 
 
 @require_GET

@@ -11,8 +11,7 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import NotFoundError
 from apps.deployments.lookup import resolve_deployment_id
 from apps.deployments.models import Deployment, Environment
@@ -22,6 +21,7 @@ from apps.rollbacks.commits.queue import request_comparison
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import ComparisonStatus
 from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
+from apps.web.requests import Request
 
 MIN_RETRY_INTERVAL = timedelta(minutes=5)  # before opening the proposal form retries a failed comparison
 

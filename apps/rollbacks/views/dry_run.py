@@ -11,9 +11,6 @@ from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.pickers.registry import get_picker
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.playbooks import permissions
@@ -26,6 +23,9 @@ from apps.playbooks.views.editing import build_header_context
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.views.environment_selection import select_environment
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
+from apps.web.pickers.registry import get_picker
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 class DryRunForm(forms.Form):

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.deployments.models import Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
 from apps.rollbacks.views.proposal_form import SelectionForm
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @dataclass(frozen=True)

@@ -6,13 +6,13 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.registry import get_picker
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments import lifecycle
 from apps.deployments.freezes.forms import FreezeScheduleForm
 from apps.deployments.models import Environment, Freeze, Service
 from apps.providers.views.forms import call_with_form_errors
+from apps.web.pickers.registry import get_picker
 
 FREEZE_TYPE_CHOICES = [
     ("rollbacks", "Rollbacks: no further changes are sent to any provider"),

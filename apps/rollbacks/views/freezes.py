@@ -12,10 +12,8 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import paginate_history
-from apps.accounts.visibility import can_see, filter_by_visibility, filter_visible_to
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.permissions.visibility import can_see, filter_by_visibility, filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
 from apps.approvals.requests.lifecycle import Fact, get_facts
@@ -37,6 +35,8 @@ from apps.rollbacks.blocked_runs import (
     list_resuming_runs,
 )
 from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
+from apps.web.requests import Request
+from apps.web.rest_api import paginate_history
 
 MAX_PAST_FREEZES = 20
 MAX_LIFTED_OCCURRENCES = 3

@@ -10,10 +10,8 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import paginate_history, record_download
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.incidents import streams
 from apps.rollbacks.api.log import (
     build_log_csv_response,
@@ -33,6 +31,8 @@ from apps.rollbacks.views.viewer_context import (
     get_minimal_rollback_or_404,
     get_rollback_or_404,
 )
+from apps.web.requests import Request
+from apps.web.rest_api import paginate_history, record_download
 
 MAX_FULL_LOG_LINES = 500  # per step
 

@@ -14,13 +14,11 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET
 
+from apps.accounts.authentication.reauthentication import pop_pending_form
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may
-from apps.accounts.reauthentication import pop_pending_form
-from apps.accounts.requests import Request
-from apps.accounts.sign_in.allauth_adapter import get_next_url
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_visibility
 from apps.approvals.ballot import Ballot
 from apps.approvals.views.forms import read_submitted_vote
 from apps.deployments.live_sources import list_crashing_processes
@@ -29,6 +27,7 @@ from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.incidents.recovery import get_recovery
 from apps.incidents.scope import focus_on
+from apps.people.sign_in.allauth_adapter import get_next_url
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.groups.models import RollbackGroup
@@ -49,6 +48,7 @@ from apps.rollbacks.views.viewer_context import (
     get_rollback_or_404,
 )
 from apps.timeline.live import stream
+from apps.web.requests import Request
 
 # In these states the panel shows an approval or an outcome. In the others, the run is in progress.
 DECISION_STATES = FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.NEEDS_OPERATOR}

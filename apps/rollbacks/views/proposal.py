@@ -14,7 +14,6 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods
 
-from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
@@ -29,6 +28,7 @@ from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_page import ProposalPage
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
+from apps.web.requests import Request
 
 
 @require_http_methods(["GET", "POST"])

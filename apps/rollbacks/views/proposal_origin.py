@@ -12,9 +12,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.core.exceptions import NotFoundError
 from apps.core.list_pages import search_queryset
 from apps.deployments.models import Deployment, Environment
@@ -25,6 +23,8 @@ from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.rollbacks.declaration import AlertLookup, SourceAlert
 from apps.rollbacks.groups.proposals import MAX_MEMBERS
 from apps.rollbacks.views.proposal_form import SelectionForm
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 def find_incident(request: Request) -> Incident | None:

@@ -11,8 +11,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.core.forms import clean_or_raise
 from apps.deployments import reservations
 from apps.deployments.lookup import resolve_deployment_id
@@ -64,6 +63,7 @@ from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import build_summary_context
+from apps.web.requests import Request
 
 # By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
 HEADINGS = {

@@ -10,8 +10,6 @@ from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect
 
-from apps.accounts import double_submit
-from apps.accounts.requests import Request
 from apps.approvals.requests.lifecycle import hash_content
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.forms import clean_or_raise
@@ -24,6 +22,8 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.declaration import ConcurrentDeclarationError, SourceAlert
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES
+from apps.web import double_submit
+from apps.web.requests import Request
 
 MAX_DECLARATION_RETRIES = 2
 UNREVIEWED_MESSAGE = "The plan has been updated and is not proposed yet. Review it, then submit it again."

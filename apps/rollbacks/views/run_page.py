@@ -10,7 +10,7 @@ from django.db.models import QuerySet, prefetch_related_objects
 from django.template.loader import render_to_string
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState

@@ -12,8 +12,6 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import PendingChange, list_pending_changes
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.forms import capture_form_errors
 from apps.databases import exemptions, reading
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
@@ -23,6 +21,8 @@ from apps.deployments.permissions import may_see_releases
 from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
 from apps.releases.targets.identifiers import get_by_identifier
 from apps.rollbacks.advice.schema_report import SchemaReport, build_report
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 from rollback_portal.sdk.capabilities.catalogue import get_object_name
 
 

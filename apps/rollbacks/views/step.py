@@ -11,9 +11,8 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.reauthentication import require_recent_sign_in
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_visibility
+from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.permissions.visibility import get_visibility
 from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.health.readings import get_readings
@@ -29,6 +28,7 @@ from apps.rollbacks.views.forms import StepDecisionForm
 from apps.rollbacks.views.panel import get_return_url
 from apps.rollbacks.views.run_page import build_status_context, load_run
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
+from apps.web.requests import Request
 
 OPTION_NAMES = {"retry", "adoption", "skip", "compensation", "cancellation"}
 

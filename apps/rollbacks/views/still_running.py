@@ -12,8 +12,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import scope
 from apps.incidents.models import Incident
@@ -26,6 +25,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
+from apps.web.requests import Request
 
 
 @require_GET

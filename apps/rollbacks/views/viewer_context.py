@@ -12,8 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.approvals import permissions as approvals
 from apps.approvals.requests import self_approval
 from apps.approvals.rules.slots import join_names
@@ -30,6 +29,7 @@ from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
 from apps.rollbacks.step_outcomes import OutcomeSummary
 from apps.rollbacks.views.run_page import with_page_relations
+from apps.web.requests import Request
 
 NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."
 APPROVAL_EXPIRED_MESSAGE = "The approval has expired. No requests were sent."

@@ -11,9 +11,7 @@ from django.urls import reverse
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts import rest_api
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
 from apps.playbooks import permissions
 from apps.playbooks.api.schemas import (
     get_revision_url,
@@ -27,6 +25,8 @@ from apps.runbook_import.outline.roles import Role
 from apps.runbook_import.outline.sections import Section
 from apps.runbook_import.stored_drafts import StoredDraft
 from apps.runbook_import.text.source import MAX_LINES
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["playbooks"])
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from ninja import Status
 from pydantic import Field
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.playbooks import lifecycle, permissions
 from apps.playbooks.api.bodies import (
     MARKDOWN_TYPES,
@@ -22,6 +20,8 @@ from apps.playbooks.api.schemas import (
 from apps.runbook_import import stored_drafts
 from apps.runbook_import.api.documents import DocumentResponse
 from apps.runbook_import.lifecycle import create_from_upload
+from apps.web import rest_api
+from apps.web.requests import Request
 
 
 class CreatedDraftResponse(RevisionResponse):

@@ -11,8 +11,6 @@ from django.urls import reverse
 from django.utils.text import slugify
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import permissions
 from apps.playbooks.models import Document
@@ -20,6 +18,8 @@ from apps.runbook_import import lifecycle
 from apps.runbook_import.forms import ChoicesForm, CorrectionForm, DocumentForm
 from apps.runbook_import.text.passwords import redact_document
 from apps.runbook_import.views.page import PageState, Tab, build_page_context
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 SHOWN_IN_PLACE = (409, 422)  # other errors get an error page, which also audits denials
 

@@ -6,13 +6,13 @@ from typing import Annotated
 
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
-from apps.accounts.requests import Request
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.status_pages.api.schemas import ShareLinkResponse
 from apps.status_pages.models import Link
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import shared_links
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

@@ -8,10 +8,8 @@ from django.conf import settings
 from django.db.models import prefetch_related_objects
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.schedule_models import ReleaseWindow
@@ -20,6 +18,8 @@ from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import build_component_prefetch
 from apps.status_pages.maintenance.publishing import Announcement
 from apps.status_pages.models import Component, Maintenance
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

@@ -7,15 +7,15 @@ from typing import Annotated
 from ninja import Field, File, Router, Status
 from ninja.files import UploadedFile
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.deployments.models import Environment
 from apps.providers.models import Connection
 from apps.status_pages.api.schemas import StatusPageResponse
 from apps.status_pages.status_page import public_page
 from apps.status_pages.status_page.logo import MAX_LOGO_BYTES, remove_logo, set_logo
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

@@ -11,12 +11,12 @@ from django.utils import timezone
 from pydantic import Field
 
 from apps.accounts.models import Organisation
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.status_pages.models import Link, Maintenance, PendingUpdate, Subscription, Update
 from apps.status_pages.removed_references import get_maintenance_warning
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.logo import get_logo_path
 from apps.timeline.models import Visibility
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 
 class StatusUpdateResponse(ResponseSchema):

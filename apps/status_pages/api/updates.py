@@ -8,11 +8,9 @@ from typing import Annotated
 from django.db.models import Q
 from ninja import Field, Query, Router, Status
 
-from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
@@ -32,6 +30,8 @@ from apps.status_pages.updates import approval, corrections, fact_check, lifecyc
 from apps.status_pages.updates.message_templates import render_template
 from apps.status_pages.updates.posting import get_updates
 from apps.timeline.models import Visibility
+from apps.web import rest_api
+from apps.web.requests import Request
 
 router = Router(tags=["communications"])
 

@@ -8,8 +8,8 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation, Person
+from apps.accounts.permissions.actors import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact

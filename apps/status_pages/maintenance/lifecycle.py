@@ -10,10 +10,10 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import ApplicationError, InvalidInputError

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
+from apps.accounts.permissions.actors import Principal
 from apps.deployments.schedule_models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages import events

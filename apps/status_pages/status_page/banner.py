@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Annotated, Self
 from uuid import UUID
 
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.status_pages import status_labels
 from apps.status_pages.models import Maintenance
 from apps.status_pages.status_page.public_page import PublicIncident, PublicPage
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 
 class BannerComponent(ResponseSchema):

@@ -8,16 +8,16 @@ from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.rest_api import BodyTooLargeError
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.file_types import detect_file_type
 from apps.status_pages import events
 from apps.status_pages.models import StatusPage, StatusPageLogo
 from apps.timeline.audit_log import record_event
+from apps.web.rest_api import BodyTooLargeError
 
 MAX_LOGO_KILOBYTES = 512
 MAX_LOGO_BYTES = MAX_LOGO_KILOBYTES * 1024

@@ -17,11 +17,11 @@ from django.db import transaction
 from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import NotFoundError
 from apps.deployments.environment_kinds import non_production_filter

@@ -14,8 +14,8 @@ from django.db.models import Q, QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.actors import Principal
-from apps.accounts.visibility import get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents import scope

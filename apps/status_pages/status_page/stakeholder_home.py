@@ -10,7 +10,7 @@ from django.template.loader import render_to_string
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.accounts.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident, IncidentQuerySet

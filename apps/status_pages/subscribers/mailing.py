@@ -15,7 +15,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet, Sum
 from django.urls import reverse
 
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.visibility import can_see
 from apps.core.clock import database_now
 from apps.deployments.models import Environment
 from apps.incidents import scope

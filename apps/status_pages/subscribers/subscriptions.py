@@ -13,13 +13,12 @@ from django.db import transaction
 from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts import attempt_counter
-from apps.accounts.actors import Principal
+from apps.accounts.authentication import attempt_counter
 from apps.accounts.events import EMAIL_CHANGED
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.rest_api import RateLimitError
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
@@ -34,6 +33,7 @@ from apps.status_pages.subscribers.email_texts import get_subscription_url, pars
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
+from apps.web.rest_api import RateLimitError
 
 CONFIRMATION_TTL = timedelta(days=1)
 RESEND_COOLDOWN = timedelta(minutes=10)  # a repeated request sends no second email

@@ -14,11 +14,11 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 
-from apps.accounts.actors import Principal
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import list_roles_with_permission
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact

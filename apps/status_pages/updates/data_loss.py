@@ -8,7 +8,7 @@ from datetime import datetime
 from django.db import transaction
 from django.db.models import Q
 
-from apps.accounts.actors import Principal
+from apps.accounts.permissions.actors import Principal
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter

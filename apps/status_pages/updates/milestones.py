@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from django.db.models import Q
 
-from apps.accounts.visibility import filter_by_visibility
+from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.deployments.environment_kinds import non_production_filter
 from apps.incidents import events as incident_events
 from apps.incidents import scope

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from apps.accounts.actors import Actor, Principal
+from apps.accounts.permissions.actors import Actor, Principal
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError

@@ -8,7 +8,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
-from apps.accounts.actors import Principal
+from apps.accounts.permissions.actors import Principal
 from apps.core.exceptions import ApplicationError
 from apps.incidents import scope
 from apps.incidents.models import Incident, Severity

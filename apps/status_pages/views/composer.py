@@ -9,7 +9,6 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
@@ -18,6 +17,7 @@ from apps.incidents.views.notes import submit_note
 from apps.status_pages.updates.forms import AUDIENCES, ComposerForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.updates import get_template_values, submit_update
+from apps.web.requests import Request
 
 
 @require_POST

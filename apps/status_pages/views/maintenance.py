@@ -11,10 +11,8 @@ from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may_in_any_scope
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import get_or_404
-from apps.accounts.visibility import filter_visible_to
+from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions.visibility import filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
@@ -24,6 +22,8 @@ from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component, Maintenance, StatusPage
 from apps.status_pages.status_page.components import HISTORY_PERIOD
 from apps.status_pages.views.maintenance_forms import MaintenanceForm
+from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_http_methods(["GET", "POST"])

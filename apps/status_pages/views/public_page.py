@@ -20,8 +20,7 @@ from django.utils.feedgenerator import Atom1Feed, Rss201rev2Feed, SyndicationFee
 from django.views.decorators.http import condition, require_GET, require_http_methods
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import NotFoundError
 from apps.core.list_pages import search_list
@@ -35,6 +34,7 @@ from apps.status_pages.status_page.feed import list_entries
 from apps.status_pages.status_page.uptime import list_histories
 from apps.status_pages.views.forms import StatusPageForm
 from apps.timeline.models import Event, Visibility
+from apps.web.requests import Request
 
 CACHE_MAX_AGE_SECONDS = 10
 MAX_MEASUREMENT_AGE_SECONDS = 20  # the ETag changes at least this often

@@ -11,7 +11,6 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents.models import Incident
@@ -23,6 +22,7 @@ from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.views.forms import LinkForm
 from apps.timeline.live import stream
 from apps.timeline.models import Event
+from apps.web.requests import Request
 
 HTML_STREAM_MODE = "page"  # ?as=page streams HTML fragments; the default is JSON items
 

@@ -7,8 +7,7 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.requests import Request
-from apps.accounts.visibility import get_visibility
+from apps.accounts.permissions.visibility import get_visibility
 from apps.core.list_pages import search_queryset
 from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
@@ -16,6 +15,7 @@ from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, ge
 from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.live import stream
+from apps.web.requests import Request
 
 
 def render_stakeholder_home(request: Request) -> HttpResponse:

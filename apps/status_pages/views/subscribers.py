@@ -11,12 +11,12 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import may
-from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_response, get_or_404
+from apps.accounts.permissions.checks import may
 from apps.core.list_pages import search_queryset
 from apps.status_pages.models import Subscription
 from apps.status_pages.subscribers import subscriptions
+from apps.web.requests import Request
+from apps.web.rest_api import csv_response, get_or_404
 
 CSV_COLUMNS = ("address", "about", "state", "asked_at", "confirmed_at", "paused_because")
 

@@ -9,7 +9,7 @@ from django.urls import reverse
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts import rate_limits
+from apps.accounts.authentication import rate_limits
 from apps.accounts.models import Organisation
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.incidents.models import Incident

@@ -10,7 +10,6 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.requests import Request
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm, capture_form_errors
@@ -27,6 +26,7 @@ from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.forms import CorrectionForm
 from apps.timeline.live import stream
+from apps.web.requests import Request
 
 
 @require_GET

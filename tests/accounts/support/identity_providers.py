@@ -7,7 +7,7 @@ from typing import Any
 
 import jwt
 
-from apps.accounts.sign_in.id_tokens import LOGOUT_EVENT
+from apps.people.sign_in.id_tokens import LOGOUT_EVENT
 from tests.oidc.provider import CLIENT_ID, KEY_ID, Provider
 
 PASSKEY, SIGN_OUT = "/profile/passkeys/", "/accounts/single-sign-on/logout/"

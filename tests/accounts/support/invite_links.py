@@ -9,7 +9,7 @@ from django.core import mail
 from django.test import Client
 
 from apps.accounts.models import Person
-from apps.accounts.people import invitations, invite_links
+from apps.people.users import invitations, invite_links
 from tests.accounts.factories import PASSWORD
 
 

@@ -14,7 +14,7 @@ from tests.openapi import omit_deprecated
 from tests.rollbacks.conftest import Scenario
 
 PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>|\{(\w+)\}")
-EXCLUDED_VIEWS = {"account_logout", "accounts:switch_organisation"}  # these would end or switch the test's session
+EXCLUDED_VIEWS = {"account_logout", "people:switch_organisation"}  # these would end or switch the test's session
 # Object kind by URL prefix. Every new URL must be listed here or in UNSCOPED_PREFIXES.
 OBJECT_KIND_BY_PREFIX = {
     "/incidents/": "incident",
@@ -86,7 +86,7 @@ UNSCOPED_PREFIXES = (
     "/drills/calendars/",
     "/drill-calendars/",
     "/incident-metrics/",  # a metric name
-    "/pickers/",  # a picker name; covered by tests/accounts/test_pickers.py
+    "/pickers/",  # a picker name; covered by tests/web/test_pickers.py
     "/maintenance/",  # public
     "/subscriptions/",  # authorised by the signed link in the email
     "/subscribers/",  # organisation-wide; administrators only

@@ -3,11 +3,11 @@
 from django.test import Client
 
 from apps.accounts.models import Person, Role
-from apps.accounts.roles import directory_groups
-from apps.accounts.scim import tokens
 from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import cast_vote
+from apps.people.roles import directory_groups
+from apps.people.scim import tokens
 from apps.timeline.audit_log import SYSTEM
 
 USER_SCHEMA = "urn:ietf:params:scim:schemas:core:2.0:User"

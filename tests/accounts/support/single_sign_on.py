@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apps.accounts.models import Person, Role, RoleAssignment
-from apps.accounts.roles import directory_groups
+from apps.people.roles import directory_groups
 from apps.timeline.audit_log import SYSTEM
 
 

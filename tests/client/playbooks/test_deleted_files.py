@@ -7,7 +7,7 @@ from django.db.models import F
 
 from apps.accounts.lifecycle import assign_role
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.roles.changes import create_role
+from apps.people.roles.changes import create_role
 from apps.playbooks.git import sources
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM

@@ -12,12 +12,12 @@ from django.db.models import F
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.on_call.rotations import set_rotation
 from apps.communications.delivery import deliver_pages
 from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.paging import alert_paging, external_pagers, lifecycle
 from apps.paging.models import Page
+from apps.people.on_call.rotations import set_rotation
 from apps.providers.models import Connection
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event

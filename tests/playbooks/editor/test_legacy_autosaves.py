@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.utils import timezone
 
-from apps.accounts.people.erasure import erase
+from apps.people.users.erasure import erase
 from apps.playbooks import library, lifecycle, review
 from apps.playbooks.editor import drafts
 from apps.playbooks.legacy_autosaves import migrate_all

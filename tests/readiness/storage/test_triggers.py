@@ -8,7 +8,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments import archiving, renaming
 from apps.deployments.freezes.lifecycle import freeze

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from apps.accounts.roles.changes import create_role, set_grant
+from apps.people.roles.changes import create_role, set_grant
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line

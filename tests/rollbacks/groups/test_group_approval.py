@@ -4,7 +4,6 @@ from datetime import timedelta
 
 import pytest
 
-from apps.accounts.roles.changes import create_role, set_grant
 from apps.approvals.ballot import Ballot
 from apps.approvals.break_glass.bypass import may_bypass_approval
 from apps.approvals.models import Vote
@@ -13,6 +12,7 @@ from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents import scope
+from apps.people.roles.changes import create_role, set_grant
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands
 from apps.rollbacks import proposals as run_proposals

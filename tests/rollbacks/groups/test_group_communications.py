@@ -11,7 +11,7 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
-from apps.accounts.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
 from apps.chat import buttons, group_progress, live_messages, votes
 from apps.chat.models import LiveMessageKind

@@ -11,9 +11,9 @@ import pytest
 from django.urls import reverse
 from django.utils.html import escape
 
-from apps.accounts.roles.changes import create_role, set_grant
 from apps.deployments import lifecycle as deployments
 from apps.incidents import scope
+from apps.people.roles.changes import create_role, set_grant
 from apps.playbooks import lifecycle as playbooks
 from apps.releases.targets import identifiers
 from apps.releases.tracking import host, host_polling
@@ -236,7 +236,7 @@ def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet):
     assert (row["method"].split()[0], row["approved_by"]) == ("CR-1", "Ava, Cleo")
     assert re.findall(r"production|eu|us", row["environment"]) == ["production", "eu", "us"]
     for query, references in {"CR-1": {"CR-1"}, "RB-2": {"RB-2"}, "roll back api": {"CR-1"}}.items():
-        html = get_page(browser, f"{reverse('accounts:search')}?q={query}").content.decode()
+        html = get_page(browser, f"{reverse('web:search')}?q={query}").content.decode()
         assert set(re.findall(r"\b(?:CR|RB)-\d", html)) == references
 
 

@@ -8,12 +8,12 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.roles import changes as role_changes
 from apps.chat.live_messages import build_card
 from apps.chat.models import LiveMessageKind
 from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
 from apps.notifications.models import Notification
+from apps.people.roles import changes as role_changes
 from apps.postmortems.draft import build_initial_content
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges

@@ -8,9 +8,9 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.actors import ServiceAccount
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
+from apps.accounts.permissions.actors import ServiceAccount
 from apps.approvals.ballot import Ballot
 from apps.approvals.requests.lifecycle import StaleRequestError
 from apps.approvals.rule_lifecycle import create_rule

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from django.db.models import F
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
 from apps.detection import watches

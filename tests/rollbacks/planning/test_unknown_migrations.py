@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.accounts.visibility import FULL_VISIBILITY
+from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
 from apps.releases.tracking.registration import register_deployment

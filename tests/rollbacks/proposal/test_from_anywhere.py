@@ -11,7 +11,6 @@ from django.db import connection, connections
 from django.test.utils import CaptureQueriesContext
 
 from apps.accounts import permission_codes
-from apps.accounts.roles.changes import create_role, set_grant
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
@@ -20,6 +19,7 @@ from apps.detection.models import Alert, AlertRule
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident, Note
 from apps.incidents.scope_changes import ImpactChange, set_impacts
+from apps.people.roles.changes import create_role, set_grant
 from apps.rollbacks import declaration, proposals
 from apps.rollbacks.advice import proposal_preview
 from apps.rollbacks.groups.models import RollbackGroup

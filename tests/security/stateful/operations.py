@@ -9,10 +9,10 @@ from typing import Any
 
 from scim2_server.routing import ROUTES as SCIM_ROUTES
 
-from apps.accounts import rest_api
-from apps.accounts.scim.server import RESOURCE_TYPES
 from apps.assistants.tools import TOOLS
+from apps.people.scim.server import RESOURCE_TYPES
 from apps.portal.api.root import api
+from apps.web import rest_api
 from tests.accounts.support.scim import GROUP_SCHEMA, PATCH_SCHEMA, USER_SCHEMA
 from tests.openapi import omit_deprecated
 

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 from django.test import Client
 
 from apps.accounts.models import Membership, Person
-from apps.accounts.scim import tokens as scim_tokens
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import list_statements
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import list_periodic_tasks
+from apps.people.scim import tokens as scim_tokens
 from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
 from tests.accounts.factories import PASSWORD, TokenFactory

@@ -4,8 +4,8 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
 
-from apps.accounts.management.errors import as_command_error, get_organisation
 from apps.approvals.baseline import review
+from apps.people.management.errors import as_command_error, get_organisation
 
 
 class Command(BaseCommand):

@@ -14,9 +14,9 @@ from django.db import connections
 from django.db.migrations.loader import MigrationLoader
 
 from apps.accounts.models import Organisation
-from apps.accounts.sign_in import first_administrator
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import people
+from apps.people.sign_in import first_administrator
 from apps.playbooks import legacy_autosaves
 from apps.playbooks.shipped import publish_applicable
 from apps.portal.database.grants import grant_privileges

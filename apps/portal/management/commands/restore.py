@@ -13,10 +13,10 @@ from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connection
 
-from apps.accounts.management.errors import ask_confirmation
 from apps.accounts.models import Organisation, Person
-from apps.accounts.people import erasure
 from apps.core.exceptions import ApplicationError
+from apps.people.management.errors import ask_confirmation
+from apps.people.users import erasure
 from apps.portal.backup import archive
 from apps.portal.backup.restore_lock import hold_restore_lock
 from apps.portal.database.version import require_supported_version

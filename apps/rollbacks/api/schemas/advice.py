@@ -9,12 +9,12 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 from apps.playbooks.matrix.matrix import MatrixRow
 from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.decision_record import option_as_json, serialize_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy
 from apps.rollbacks.api.schemas.base import Verbatim
+from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
 
 class AdviceAnswers(ResponseSchema):

@@ -6,7 +6,7 @@ from typing import Annotated, TypeVar
 
 from pydantic import ConfigDict, PlainSerializer, WrapValidator
 
-from apps.accounts.rest_api import ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 T = TypeVar("T")
 

@@ -7,7 +7,6 @@ from uuid import UUID
 
 from pydantic import Field
 
-from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.rollbacks.advice.dry_run import DryRun
 from apps.rollbacks.advice.dry_run_issues import IssueLevel
 from apps.rollbacks.advice.step_predictions import StepPrediction
@@ -16,6 +15,7 @@ from apps.rollbacks.api.schemas.outcomes import PlannedEffect
 from apps.rollbacks.api.schemas.plans import PlanFinding
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import RollbackState
+from apps.web.rest_api import Formerly, ResponseSchema
 
 
 class DryRunIssue(ResponseSchema):

@@ -10,9 +10,8 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field
 
-from apps.accounts.actors import Principal
-from apps.accounts.rest_api import Formerly, ResponseSchema
-from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.joint_votes import is_satisfied
 from apps.approvals.voters.voters import list_open_slots
@@ -26,6 +25,7 @@ from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.models import Rollback
+from apps.web.rest_api import Formerly, ResponseSchema
 
 MEMBER_RELATIONS = (
     *("service", "environment__live", "target", "previous", "plan", "organisation"),

@@ -8,7 +8,6 @@ from typing import Annotated, Self
 from django.conf import settings
 from pydantic import Field, JsonValue
 
-from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.fallback_playbook import Fallback
 from apps.rollbacks.advice.reproposal import Reproposal
@@ -21,6 +20,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.progress.attempt_groups import AttemptGroup
 from apps.rollbacks.states import RollbackState
+from apps.web.rest_api import Formerly, ResponseSchema
 
 
 class PlannedEffect(ResponseSchema):

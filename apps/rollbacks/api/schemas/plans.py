@@ -9,7 +9,6 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.accounts.rest_api import ResponseSchema
 from apps.deployments.models import Deployment
 from apps.playbooks.models import Revision
 from apps.rollbacks.commits.code_changes import get_code_changes
@@ -17,6 +16,7 @@ from apps.rollbacks.dependents import Dependent
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.formatting import list_destructive_previews
 from apps.rollbacks.planning.plan_types import PlanDocument
+from apps.web.rest_api import ResponseSchema
 
 
 class RollbackDeployment(ResponseSchema):

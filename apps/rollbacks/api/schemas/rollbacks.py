@@ -11,10 +11,9 @@ from django.db.models import Prefetch
 from django.utils import timezone
 from pydantic import Field
 
-from apps.accounts.actors import Principal
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
-from apps.accounts.rest_api import Formerly, ResponseSchema
+from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions.checks import may
 from apps.approvals.api.schemas import ApprovalStatus
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
@@ -58,6 +57,7 @@ from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.verification.effectiveness import has_helped
+from apps.web.rest_api import Formerly, ResponseSchema
 
 ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
 

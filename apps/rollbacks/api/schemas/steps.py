@@ -9,7 +9,6 @@ from uuid import UUID
 from pydantic import Field
 from typing_extensions import TypedDict
 
-from apps.accounts.rest_api import Formerly, ResponseSchema
 from apps.providers.api.runners import RunnerJobResponse
 from apps.providers.runners.summaries import JobSummary
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
@@ -20,6 +19,7 @@ from apps.rollbacks.progress.stages import build_stage_row
 from apps.rollbacks.progress.steps import get_support_url
 from apps.rollbacks.states import StageState, StepState
 from apps.rollbacks.verification.row_counts import serialize_counts
+from apps.web.rest_api import Formerly, ResponseSchema
 
 
 class StepAttempt(AliasedSchema):

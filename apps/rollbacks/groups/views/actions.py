@@ -11,7 +11,6 @@ from django.shortcuts import redirect
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_POST
 
-from apps.accounts.requests import Request
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
@@ -19,6 +18,7 @@ from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.pages import get_first_member_or_404, render_page
 from apps.rollbacks.views.actions import apply_control_action, submit_vote
 from apps.rollbacks.views.panel import get_return_url
+from apps.web.requests import Request
 
 
 @sensitive_post_parameters("password")

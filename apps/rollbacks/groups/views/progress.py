@@ -9,8 +9,8 @@ from functools import cached_property
 from itertools import groupby
 from uuid import UUID
 
-from apps.accounts.scopes import get_scope
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.deployments.live_sources import SOURCE_REGISTRATION

@@ -14,8 +14,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions import may, may_in_any_scope
-from apps.accounts.requests import Request
+from apps.accounts.permissions.checks import may, may_in_any_scope
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.incidents import scope
@@ -45,6 +44,7 @@ from apps.rollbacks.presenters import collect
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import build_summary_context
+from apps.web.requests import Request
 
 SELECTED = {"selected": "on"}
 

@@ -13,7 +13,6 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.pickers.registry import get_picker
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import Environment
@@ -25,6 +24,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.states import FINAL_STATES
+from apps.web.pickers.registry import get_picker
 
 INVALID_MEMBER_MESSAGE = "Correct the errors below, or leave those environments out."
 

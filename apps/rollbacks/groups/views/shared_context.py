@@ -9,7 +9,7 @@ from datetime import datetime
 from django.template.loader import render_to_string
 from django.utils import timezone
 
-from apps.accounts.visibility import Visibility
+from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.states import ApprovalState
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS

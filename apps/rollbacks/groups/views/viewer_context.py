@@ -9,8 +9,7 @@ from django.db.models import prefetch_related_objects
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.requests import Request
-from apps.accounts.visibility import can_see
+from apps.accounts.permissions.visibility import can_see
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import joint_votes, self_approval
@@ -33,6 +32,7 @@ from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.presenters import collect
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
+from apps.web.requests import Request
 
 
 def build_viewer_context(request: Request, progress: GroupProgress, options: PanelOptions) -> dict[str, object]:

@@ -6,7 +6,6 @@ from uuid import UUID
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
 
-from apps.accounts.management.errors import as_command_error
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
@@ -15,6 +14,7 @@ from apps.deployments.freeze_models import FreezeState
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifting import cancel, format_extent, lift_as_operator, select_occurrence
 from apps.deployments.models import Freeze
+from apps.people.management.errors import as_command_error
 from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.management.arguments import (
     add_freeze_arguments,

@@ -1,8 +1,0 @@
-"""URL routes for the audit log."""
-
-from django.urls import path
-
-from apps.accounts.audit_log import views
-
-app_name = "timeline"
-urlpatterns = [path("audit/", views.audit_log_page, name="audit")]

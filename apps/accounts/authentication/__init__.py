@@ -1,0 +1,1 @@
+"""Sessions, re-authentication, the MFA policy, token secrets and limits on attempts."""

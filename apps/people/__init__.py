@@ -1,0 +1,1 @@
+"""Sign-in, and the management of users, roles, tokens, on-call rotations and provisioning."""
