@@ -18,12 +18,12 @@ from apps.assistants import references
 from apps.assistants.references import Arguments, EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import PAGE_SIZE, Fields, select_fields
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment, Environment
-from apps.incidents import streams
+from apps.deployments.models.services import Deployment, Environment
 from apps.incidents.api import incidents as incidents_api
 from apps.incidents.api.schemas import serialize_incident, serialize_summary
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import RULE_FIELDS, can_see_internal
+from apps.incidents.timeline import streams
 from apps.playbooks.definition.effects import EffectKind
 from apps.playbooks.models import Revision
 from apps.playbooks.permissions import may_edit
@@ -31,15 +31,15 @@ from apps.readiness.api import get_environment_readiness
 from apps.readiness.links import get_readiness_url
 from apps.releases.api import deployments as deployments_api
 from apps.releases.targets.candidates import resolve_target
-from apps.rollbacks import declaration
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.api import rollbacks as rollbacks_api
 from apps.rollbacks.api.schemas.dry_runs import DryRunResponse
 from apps.rollbacks.api.schemas.rollbacks import RollbackBase
-from apps.rollbacks.commits.code_changes import find_code_changes
-from apps.rollbacks.commits.queue import request_comparison
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.commits.code_changes import find_code_changes
+from apps.rollbacks.outcomes.commits.queue import request_comparison
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.proposals import declaration
 from apps.rollbacks.states import ComparisonStatus
 from apps.timeline.entries import MAX_SEQ
 from apps.timeline.event_kinds import list_verbose_kinds

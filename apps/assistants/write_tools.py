@@ -18,20 +18,22 @@ from apps.assistants.read_tools import INCIDENT_FIELDS, describe_rollback
 from apps.assistants.references import EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import Fields, select_fields
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.detection.detections import lock_environment
-from apps.incidents import lifecycle, notes, scope
 from apps.incidents.api.schemas import serialize_summary
-from apps.incidents.models import Incident, Note
+from apps.incidents.impact import scope
+from apps.incidents.lifecycle import operations
+from apps.incidents.models.incidents import Incident, Note
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import clean_text
+from apps.incidents.timeline import notes
 from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.tracking import host_polling
-from apps.rollbacks import declaration, proposals
-from apps.rollbacks.models import Rollback, RollbackQuerySet
+from apps.rollbacks.models.runs import Rollback, RollbackQuerySet
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.proposals import declaration, proposing
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.web import double_submit
 from apps.web.requests import Request
@@ -82,7 +84,7 @@ def declare_incident(request: Request, arguments: DeclarationArguments) -> Field
     is_new = not declaration.is_declared(incident)
     if is_new:
         default_severity = incident.severity
-        incident = lifecycle.declare(
+        incident = operations.declare(
             request.organisation,
             by=person,
             title=arguments.title,
@@ -152,12 +154,12 @@ def _get_duplicates(incident: Incident, revision: Revision, arguments: ProposalA
         incident=incident, environment=incident.environment, revision__playbook=revision.playbook, inputs=inputs
     )
     if arguments.target:
-        runs = runs.filter(target=proposals.select_target(incident, revision, arguments.target))
+        runs = runs.filter(target=proposing.select_target(incident, revision, arguments.target))
     is_target_still_live = Q(state=RollbackState.SUCCEEDED, target=F("environment__live"))
     return runs.filter(~Q(state__in=FINAL_STATES) | is_target_still_live)
 
 
-def _store_proposal(proposal: proposals.PreparedProposal) -> Rollback:
+def _store_proposal(proposal: proposing.PreparedProposal) -> Rollback:
     """Store the proposal. The caller holds the environment's lock, and an error must roll back its transaction."""
     environment = proposal.proposal_input.environment
     incident = scope.lock(proposal.proposal_input.incident)
@@ -166,7 +168,7 @@ def _store_proposal(proposal: proposals.PreparedProposal) -> Rollback:
     if unfinished_run:
         raise _build_refusal(f"{unfinished_run.reference} is already open in {environment}.", "rollback_open")
 
-    return proposals.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
+    return proposing.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
 
 
 def _build_refusal(reason: str, code: str) -> ApplicationError:

@@ -24,8 +24,8 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.clock import database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents.models import Incident
+from apps.deployments.models.services import EnvironmentConnection
+from apps.incidents.models.incidents import Incident
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification

@@ -20,12 +20,13 @@ from apps.chat.command_context import CommandContext, build_link_button, get_sub
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.pickers.form_fields import format_lookup_error
 from apps.core.pickers.picker import Choice
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.deployments.pickers import build_environment_picker
-from apps.incidents import notes, terms
-from apps.incidents.lifecycle import declare, resolve
-from apps.incidents.models import Incident, Severity
+from apps.incidents.lifecycle import terms
+from apps.incidents.lifecycle.operations import declare, resolve
+from apps.incidents.models.incidents import Incident, Severity
 from apps.incidents.permissions import may_declare, may_lead
+from apps.incidents.timeline import notes
 from apps.notifications.people.chat_accounts import get_active_accounts
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import approval

@@ -30,8 +30,8 @@ from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.incidents.models import Incident
-from apps.incidents.scope import describe_environments, for_viewer, get_environment_ids
+from apps.incidents.impact.scope import describe_environments, for_viewer, get_environment_ids
+from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
@@ -41,7 +41,7 @@ from apps.notifications.time_format import format_local_time
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
-from apps.rollbacks.commits.code_changes import find_fetched_changes
+from apps.rollbacks.outcomes.commits.code_changes import find_fetched_changes
 from apps.rollbacks.planning.remarks import list_joint_remarks
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.models import Route

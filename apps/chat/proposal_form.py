@@ -19,19 +19,19 @@ from apps.accounts.permissions.checks import may, may_in_any_scope
 from apps.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.models import Playbook
 from apps.releases.targets import candidates
 from apps.releases.tracking import host_polling
-from apps.rollbacks import proposals
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
+from apps.rollbacks.proposals import proposing
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import (
     MAX_OPTION_VALUE_LENGTH,
@@ -135,11 +135,11 @@ def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[Propos
     incident, playbook, definition = _resolve_selection(person, submission)
     incident.environment = host_polling.poll_now(incident.environment)  # refreshes which release is live
     assert playbook.published is not None
-    return proposals.prepare(
+    return proposing.prepare(
         incident,
         by=person,
         revision=playbook.published,
-        target=proposals.select_target(incident, playbook.published, submission.values.get("target")),
+        target=proposing.select_target(incident, playbook.published, submission.values.get("target")),
         inputs=_read_inputs(definition, submission.values),
         reason=submission.values.get("reason", ""),
     )

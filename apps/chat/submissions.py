@@ -36,8 +36,8 @@ from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import enqueue
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.rollbacks import proposals
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.proposals import proposing
 from apps.web.middleware import get_person_time_zone
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
@@ -159,7 +159,7 @@ def _save_proposal(lease: Lease[ChatSubmission], proposal_input: ProposalInput, 
     """Propose the planned rollback and notify the user. Return the confirmation, or None if the lease was lost."""
     if not lease.held.update(next_attempt_at=None, pending={}):
         return None
-    rollback = proposals.propose_deduplicated(proposal_input, draft)
+    rollback = proposing.propose_deduplicated(proposal_input, draft)
 
     button = build_link_button("Review plan", reverse("rollbacks:detail", args=[rollback.pk]))
     text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"

@@ -16,8 +16,8 @@ from apps.accounts.permissions.scopes import Scope
 from apps.chat import events
 from apps.chat.models import LiveMessage, LiveMessageKind, MentionPolicy
 from apps.core.clock import database_now
-from apps.incidents.models import Incident
-from apps.incidents.terms import parse_severity
+from apps.incidents.lifecycle.terms import parse_severity
+from apps.incidents.models.incidents import Incident
 from apps.notifications import outbox
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification

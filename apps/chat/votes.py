@@ -5,9 +5,9 @@ from __future__ import annotations
 from uuid import UUID
 
 from apps.accounts.authentication import mfa_policy
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.states import ApprovalState
 from apps.chat import accounts
 from apps.chat.buttons import APPROVE, MAX_REASON_LENGTH, REJECT, get_request_url, may_vote_in_chat

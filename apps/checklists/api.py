@@ -17,7 +17,7 @@ from apps.checklists.models import Checklist, Item
 from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api.schemas import IncidentParticipant
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.scope import build_run_filter
+from apps.incidents.impact.scope import build_run_filter
 from apps.web import rest_api
 from apps.web.requests import Request
 

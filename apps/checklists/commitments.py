@@ -8,11 +8,11 @@ from uuid import UUID
 from apps.accounts.permissions.scopes import get_scope
 from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
-from apps.incidents.commitments import FollowUp
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
-from apps.incidents.next_step import DueItem
-from apps.incidents.scope import build_run_filter
+from apps.incidents.follow_ups.commitments import FollowUp
+from apps.incidents.follow_ups.next_step import DueItem
+from apps.incidents.impact.scope import build_run_filter
+from apps.incidents.models.incidents import Incident
 from apps.timeline.models import Event
 
 MAX_OPEN_ITEMS = 10

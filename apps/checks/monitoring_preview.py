@@ -15,13 +15,13 @@ from apps.accounts.permissions.actors import Principal
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import permissions, validation
-from apps.deployments.models import Environment
-from apps.deployments.monitoring import MonitoringChange
-from apps.deployments.monitoring_settings import SecretHeaders, apply_change, clean_headers, load_headers
-from apps.deployments.runner_assignments import find_probe_route
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models.services import Environment
+from apps.deployments.services.monitoring_settings import SecretHeaders, apply_change, clean_headers, load_headers
+from apps.deployments.services.runner_assignments import find_probe_route
 from apps.health.definition import list_paths, list_requested_paths
-from apps.health.probing import PathResult, probe_paths
-from apps.health.responses import Responder
+from apps.health.probes.probing import PathResult, probe_paths
+from apps.health.probes.responses import Responder
 
 MAX_TESTS_PER_MINUTE = 12  # for each user
 RESPONDER_LABELS = {

@@ -23,15 +23,16 @@ from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
-from apps.deployments.models import Environment
-from apps.deployments.monitoring import DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS
-from apps.deployments.monitoring_settings import load_headers
-from apps.deployments.runner_assignments import find_probe_route
-from apps.health import http, rounds, served_version
+from apps.deployments.models.monitoring import DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS
+from apps.deployments.models.services import Environment
+from apps.deployments.services.monitoring_settings import load_headers
+from apps.deployments.services.runner_assignments import find_probe_route
 from apps.health.definition import list_requested_paths, list_round_paths
 from apps.health.models import ProbeRound, ReleaseObservation
-from apps.health.probing import PathResult, probe_paths
-from apps.incidents.models import AffectedEnvironment, Incident
+from apps.health.probes import http, served_version
+from apps.health.probes.probing import PathResult, probe_paths
+from apps.health.samples import rounds
+from apps.incidents.models.incidents import AffectedEnvironment, Incident
 from apps.releases.tracking.live_sync import apply_url_reports
 from apps.timeline.audit_log import SYSTEM, record_event
 

@@ -8,14 +8,14 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from apps.deployments.models import Environment
-from apps.deployments.monitoring_settings import load_headers
-from apps.deployments.runner_assignments import find_probe_route
+from apps.deployments.models.services import Environment
+from apps.deployments.services.monitoring_settings import load_headers
+from apps.deployments.services.runner_assignments import find_probe_route
 from apps.health.definition import build_url, list_round_paths
-from apps.health.http import ProbeResult, probe_url
-from apps.health.probing import PathResult, probe_paths, total_by_path
-from apps.health.redirects import RedirectChain, StopReason, follow_url
-from apps.health.responses import Responder
+from apps.health.probes.http import ProbeResult, probe_url
+from apps.health.probes.probing import PathResult, probe_paths, total_by_path
+from apps.health.probes.redirects import RedirectChain, StopReason, follow_url
+from apps.health.probes.responses import Responder
 from apps.providers.runners.probe_route import ProbeRoute
 from rollback_portal.sdk import http_client
 

@@ -10,7 +10,7 @@ from django.views.decorators.http import require_POST
 
 from apps.checks.manual_checks import run_check
 from apps.checks.monitoring_preview import preview_monitoring
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.deployments.permissions import may_manage_services
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404
 from apps.deployments.views.monitoring_forms import MonitoringForm

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.visibility import filter_visible_to
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.library import list_published
 from apps.providers.models import Connection

@@ -28,9 +28,9 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.events import RESERVATION_REQUESTED
-from apps.deployments.schedule_models import Reservation
-from apps.incidents.models import Incident
-from apps.incidents.terms import is_urgent
+from apps.deployments.models.scheduling import Reservation
+from apps.incidents.lifecycle.terms import is_urgent
+from apps.incidents.models.incidents import Incident
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import RelatedObjects, fit_subject
 from apps.notifications.people.chat_accounts import get_linked_accounts, get_mention_handles

@@ -16,7 +16,7 @@ from apps.accounts.permissions.checks import list_roles_with_permission
 from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.time_format import format_local_time

@@ -9,7 +9,7 @@ from django.conf import settings
 from apps.approvals.states import ApprovalState
 from apps.chat.sending import get_chat_method
 from apps.core.email_layout import render_email
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import (
     MessageContent,

@@ -18,9 +18,9 @@ from apps.communications.channels import format_channel_name
 from apps.communications.incidents.routes import build_route_message
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents.models import Incident
-from apps.incidents.open_periods import OpenPeriod
+from apps.deployments.models.services import EnvironmentConnection
+from apps.incidents.impact.open_periods import OpenPeriod
+from apps.incidents.models.incidents import Incident
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_message_role

@@ -11,8 +11,9 @@ from django.utils import timezone
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
 from apps.checklists.commitments import list_open_items
 from apps.drills import reminders as drill_reminders
-from apps.incidents.next_step import DueItem
-from apps.playbooks import library, upkeep
+from apps.incidents.follow_ups.next_step import DueItem
+from apps.playbooks import library
+from apps.playbooks.lifecycle import upkeep
 
 
 def list_due_items(organisation_id: UUID, visibility: Visibility = FULL_VISIBILITY) -> list[DueItem]:

@@ -17,9 +17,9 @@ from apps.detection.events import ALARM_RAISED, ALERT_FIRED
 from apps.incidents.page import timeline
 from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
 from apps.incidents.page.timeline import DELIVERY_KIND, Entry
-from apps.incidents.streams import INTERNAL, get_visible_events
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.incidents.timeline.streams import INTERNAL, get_visible_events
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
 

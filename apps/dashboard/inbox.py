@@ -26,8 +26,8 @@ from apps.incidents.permissions import can_see_internal
 from apps.paging.models import Page
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates.approval import KIND as UPDATE_REQUEST_KIND
 

@@ -16,10 +16,10 @@ from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
 from apps.detection.models import Alert
-from apps.incidents import scope
-from apps.incidents.commitments import FollowUp, list_follow_ups
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.follow_ups.commitments import FollowUp, list_follow_ups
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.related import get_related_info
 from apps.incidents.page.timeline import Entry
 from apps.incidents.permissions import may_lead

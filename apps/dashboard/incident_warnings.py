@@ -8,13 +8,13 @@ from apps.accounts.models import Person
 from apps.approvals.requests.acknowledgements import list_person_names
 from apps.dashboard.situation import Situation
 from apps.dashboard.unconfirmed_change import UnconfirmedChange, find_unconfirmed_change
-from apps.incidents.commitments import get_acknowledgements
-from apps.incidents.merging import list_merge_suggestions
-from apps.incidents.models import Incident
+from apps.incidents.follow_ups.commitments import get_acknowledgements
+from apps.incidents.lifecycle.merging import list_merge_suggestions
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.related import DependencyStatus, list_failing_dependencies
 from apps.paging.status import PagingStatus, list_unacknowledged
 from apps.releases.still_running import StillRunningWarning
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.verification import effectiveness
 from apps.rollbacks.views.still_running import list_still_running
 

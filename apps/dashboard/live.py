@@ -9,7 +9,7 @@ from django.template.loader import render_to_string
 
 from apps.dashboard import incident_page, overview
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
-from apps.incidents import streams
+from apps.incidents.timeline import streams
 from apps.timeline.live.stream import live_topic
 from apps.timeline.models import Event
 

@@ -9,9 +9,9 @@ from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.approvals.models import Rule
 from apps.approvals.rules.slots import expand_slots, join_names
 from apps.approvals.rules.vocabulary import IMPACTS, SEVERITIES
-from apps.incidents import scope
-from apps.incidents.models import Incident, RetainedAssessment
-from apps.incidents.reassessments import filter_confirmable
+from apps.incidents.impact import scope
+from apps.incidents.impact.reassessments import filter_confirmable
+from apps.incidents.models.incidents import Incident, RetainedAssessment
 from apps.playbooks.models import Playbook
 
 

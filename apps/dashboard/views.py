@@ -21,11 +21,13 @@ from apps.dashboard import feed, incident_page, overview
 from apps.dashboard.situation import Situation
 from apps.deployments.permissions import may_propose_somewhere
 from apps.getting_started.stages import get_setup_hint
-from apps.incidents import lifecycle, scope, streams
-from apps.incidents.commitments import list_open_follow_ups
-from apps.incidents.models import Incident
+from apps.incidents.follow_ups.commitments import list_open_follow_ups
+from apps.incidents.impact import scope
+from apps.incidents.impact.scope_changes import ImpactChange
+from apps.incidents.lifecycle import operations
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import can_see_internal, may_declare
-from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.timeline import streams
 from apps.incidents.views.forms import DeclareForm
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
 from apps.people.audit_log.permissions import may_read_audit_log
@@ -142,7 +144,7 @@ def _declare_incident(request: Request, form: DeclareForm) -> Incident:
     if impact or additional_environments:
         affected_environments = [environment, *additional_environments]
         fields["environments"] = [ImpactChange(selected, impact) for selected in affected_environments]
-    return lifecycle.declare_once(
+    return operations.declare_once(
         request.organisation, by=request.person, service=environment.service, environment=environment, **fields
     )
 

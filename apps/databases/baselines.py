@@ -14,9 +14,9 @@ from uuid import UUID
 from django.db.models import Min, Q, QuerySet
 
 from apps.databases.models import BaselineStatus, SchemaBaseline
-from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Environment
-from apps.incidents.models import Incident
+from apps.deployments.models.history import LivePeriod
+from apps.deployments.models.services import Environment
+from apps.incidents.models.incidents import Incident
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_code
 from apps.releases.targets.candidates import list_targets
 

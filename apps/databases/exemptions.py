@@ -23,11 +23,11 @@ from apps.databases import events
 from apps.databases.evidence import list_databases
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaComparison, SchemaExemption
 from apps.databases.sources import DATABASE_ROLES
-from apps.deployments.archive_guard import require_active
-from apps.deployments.locks import lock_environment
-from apps.deployments.lookup import resolve_deployment_id
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
+from apps.deployments.services.archive_guard import require_active
+from apps.deployments.services.locks import lock_environment
+from apps.deployments.services.lookup import resolve_deployment_id
 from apps.timeline.audit_log import record_event
 
 EXEMPTION_CHANGE_KIND = "schema.exemption"

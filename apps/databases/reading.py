@@ -28,8 +28,8 @@ from apps.databases import baselines, events, observed_changes, schedule, snapsh
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key
-from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Environment
+from apps.deployments.models.history import LivePeriod
+from apps.deployments.models.services import Environment
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection

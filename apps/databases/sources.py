@@ -8,7 +8,7 @@ from functools import cache
 
 from django.db.models import QuerySet
 
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection

@@ -15,7 +15,7 @@ from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.demo import access
 from apps.demo.scenarios import SCENARIOS
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, StepState
 from apps.web.requests import Request
 

@@ -10,9 +10,10 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
 from apps.demo.profile_data import ROLE_BY_ROTATION, TEAM_PROFILES, TeamProfile
-from apps.deployments import lifecycle, reservations, service_description, windows
-from apps.deployments.models import Environment
-from apps.incidents import terms
+from apps.deployments.models.services import Environment
+from apps.deployments.scheduling import reservations, windows
+from apps.deployments.services import description, lifecycle
+from apps.incidents.lifecycle import terms
 from apps.people.on_call import rotations, working_days
 from apps.timeline.audit_log import SYSTEM
 
@@ -20,10 +21,8 @@ from apps.timeline.audit_log import SYSTEM
 def apply_profile(organisation: Organisation, environment: Environment, people: Mapping[str, Person]) -> None:
     """Configure a demo organisation with its sample settings. `people` has one person per role slug."""
     profile = TEAM_PROFILES[organisation.slug]
-    dependencies = [service_description.parse_dependency(line, services={}) for line in profile.dependencies]
-    service_description.change_service(
-        environment.service, by=SYSTEM, components=profile.components, dependencies=dependencies
-    )
+    dependencies = [description.parse_dependency(line, services={}) for line in profile.dependencies]
+    description.change_service(environment.service, by=SYSTEM, components=profile.components, dependencies=dependencies)
     for severity, (name, meaning, respond_minutes) in profile.severities.items():
         terms.define_severity(
             organisation, by=SYSTEM, severity=severity, name=name, meaning=meaning, respond_minutes=respond_minutes

@@ -10,7 +10,7 @@ from apps.accounts.permissions.checks import PermissionTarget, may, may_in_any_s
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import Visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models import Freeze, Service
+from apps.deployments.models.services import Freeze, Service
 
 
 def may_manage_services(person: Actor) -> PermissionResult:

@@ -1,9 +1,9 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.dual_control import register_change_handler
-from apps.deployments import lifecycle
 from apps.deployments.freezes import shared_accounts
 from apps.deployments.production import account_history, separation, shared_connections
+from apps.deployments.services import lifecycle
 from apps.providers.connections.changes import AccountTracker, register_account_tracker
 
 # Editing a connection can point it at another provider account. Record which accounts production has used,

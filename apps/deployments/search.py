@@ -12,9 +12,9 @@ from django.urls import reverse
 
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.visibility import filter_by_visibility
-from apps.deployments.models import Deployment, Service
+from apps.deployments.models.services import Deployment, Service
+from apps.deployments.models.versions import SHORT_COMMIT_LENGTH, list_spellings
 from apps.deployments.permissions import get_release_visibility, may_see_releases
-from apps.deployments.versions import SHORT_COMMIT_LENGTH, list_spellings
 from apps.web.search.query import SearchQuery
 from apps.web.search.registry import ResultKind, SearchResult, search_source
 

@@ -11,8 +11,8 @@ from typing import TypedDict
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.connection_roles import ROLES
-from apps.deployments.verification import MAX_VERIFICATION_MINUTES
+from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models.verification import MAX_VERIFICATION_MINUTES
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.providers.runners.probe_route import PUBLIC_PORTS, build_probe_route

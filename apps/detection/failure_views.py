@@ -11,9 +11,9 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.lookup import resolve_deployment_id
-from apps.deployments.models import Deployment, Freeze
+from apps.deployments.models.services import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
+from apps.deployments.services.lookup import resolve_deployment_id
 from apps.detection import one_click_rollback
 from apps.releases.targets.candidates import list_targets, select_for_proposal
 from apps.web.requests import Request

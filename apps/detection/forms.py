@@ -11,7 +11,7 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
 from apps.detection.pre_approvals import PreApprovalTerms
-from apps.incidents.models import Severity
+from apps.incidents.models.incidents import Severity
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers import registry
 from apps.providers.models import Connection

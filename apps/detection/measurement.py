@@ -10,7 +10,7 @@ from math import ceil
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models.services import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
 from apps.detection.trigger import MetricReading
 from apps.detection.trigger_baseline import (
@@ -22,7 +22,7 @@ from apps.detection.trigger_baseline import (
 )
 from apps.health.definition import get_warm_up_end
 from apps.health.metrics import get_period_start, measure
-from apps.health.rounds import RoundTotals, get_current_totals
+from apps.health.samples.rounds import RoundTotals, get_current_totals
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import CHECK_BY_SIGNAL
 from apps.providers import registry

@@ -8,25 +8,27 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult
-from apps.deployments.archive_guard import require_active
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.services.archive_guard import require_active
 from apps.detection.correlation import Signal
 from apps.detection.detections import lock_environment, match_incident
 from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
-from apps.incidents import lifecycle, release_evidence, scope
-from apps.incidents.models import Incident, IncidentQuerySet
+from apps.incidents.causes import release_evidence
+from apps.incidents.impact import scope
+from apps.incidents.impact.scope_changes import mark_affected_again
+from apps.incidents.lifecycle import operations
+from apps.incidents.models.incidents import Incident, IncidentQuerySet
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.scope_changes import mark_affected_again
 from apps.playbooks.library import get_definition
 from apps.releases.tracking import host_polling
-from apps.rollbacks import proposals
-from apps.rollbacks.declaration import get_default_severity
 from apps.rollbacks.environment_queue import is_only_monitoring
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import select_for_release
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import require_matching_default
+from apps.rollbacks.proposals import proposing
+from apps.rollbacks.proposals.declaration import get_default_severity
 from apps.rollbacks.states import FINAL_STATES
 
 
@@ -104,7 +106,7 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
     if incident is None and not may_declare(by, environment):
         incident = open_incidents.first()  # the user cannot declare one, so use the latest rather than block them
     if incident is None:
-        incident = lifecycle.declare(
+        incident = operations.declare(
             environment.organisation,
             by=by,
             title=failure.title,
@@ -122,7 +124,7 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
     duplicates = release_evidence.get_causes().filter(merged_into=incident)
     if incident.suspect_id or duplicates.filter(suspect__isnull=False).exists():
         return incident
-    return lifecycle.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
+    return operations.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
 
 
 def _propose(incident: Incident, deployment: Deployment, environment: Environment, by: Person) -> Rollback:
@@ -137,7 +139,7 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
         target = resolve_failure_target(environment, incident, allow_unverified=True)
         require_matching_default(incident_in_environment, target)
-    proposal_input, plan_draft = proposals.prepare(
+    proposal_input, plan_draft = proposing.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )
 
@@ -145,4 +147,4 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         lock_environment(environment)  # a concurrent click may have finished planning first
         if pending_rollback := find_pending_rollback(deployment):
             return pending_rollback
-        return proposals.propose(proposal_input, plan_draft, review_first=True)
+        return proposing.propose(proposal_input, plan_draft, review_first=True)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.detection.measurement import get_counted_reports
 from apps.detection.trigger import MAX_READING_GAP
-from apps.health.rounds import list_failure_times
+from apps.health.samples.rounds import list_failure_times
 from apps.playbooks.definition.guidance import Trigger
 
 MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem

@@ -33,22 +33,22 @@ from apps.approvals.rules.matching import Situation, get_environment_scopes
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
-from apps.deployments.models import Environment
-from apps.deployments.monitoring_settings import describe_monitoring
+from apps.deployments.models.services import Environment
 from apps.deployments.production.account_usage import list_reached_environments
+from apps.deployments.services.monitoring_settings import describe_monitoring
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
 from apps.health.definition import list_paths
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.views.presenters import describe_trigger
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.production_reach import get_production_roles, predict_targets, would_change
 from apps.timeline.audit_log import SYSTEM, System, record_event
 

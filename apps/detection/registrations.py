@@ -3,7 +3,7 @@
 from apps.approvals.requests.lifecycle import register_decision_handlers
 from apps.detection import alerts, failed_verifications, merging, pre_approvals, thresholds
 from apps.health.status import register_measurement_source
-from apps.incidents.merging import register_merge_handler
+from apps.incidents.lifecycle.merging import register_merge_handler
 from apps.providers.connections.webhooks import hook_received
 
 # Approval requests: called when the last vote decides a request, or when it expires.

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from apps.core.clock import is_recent
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key

@@ -15,7 +15,7 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.health.metrics import ERROR_RATE_CHECK, LATENCY_CHECK, get_period_start
 from apps.health.models import VerificationSample
 from apps.health.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES

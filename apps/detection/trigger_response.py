@@ -17,7 +17,7 @@ from django.db.models import Q
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.events import VERIFICATION_REQUESTED
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
@@ -32,9 +32,9 @@ from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE
-from apps.health.source_changes import find_last_change
-from apps.incidents import scope
-from apps.incidents.models import Incident, Severity
+from apps.health.samples.source_changes import find_last_change
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident, Severity
 from apps.playbooks.definition.effects import EffectKind
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.library import get_definition
@@ -43,14 +43,14 @@ from apps.releases.dependencies import check_databases
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
 from apps.releases.verification.baseline import began_during_outage, follows_failed_release
-from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import find_suggestion_finding, require_matching_default
+from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
-from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
@@ -238,7 +238,7 @@ def _propose_rollback(
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
     requester = pre_approval.approval_request.requester if pre_approval else watch.person
-    proposal_input, draft = proposals.prepare(
+    proposal_input, draft = proposing.prepare(
         incident,
         by=requester,
         revision=revision,
@@ -253,7 +253,7 @@ def _propose_rollback(
 
     try:
         with transaction.atomic():
-            rollback = proposals.propose(proposal_input, draft, causes=involved_people)
+            rollback = proposing.propose(proposal_input, draft, causes=involved_people)
             if pre_approval and doubt:
                 record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt)
             elif pre_approval:

@@ -30,7 +30,7 @@ from apps.detection.forms import (
 from apps.detection.models import AlertRule, Watch
 from apps.detection.trigger import MODE_LABELS
 from apps.incidents.views.lookup import get_internal_incident
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.web.pickers.registry import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404

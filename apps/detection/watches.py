@@ -10,14 +10,14 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions.checks import may
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.archive_guard import require_active
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services.archive_guard import require_active
 from apps.detection import events, pre_approvals
 from apps.detection.measurement import is_readable
 from apps.detection.models import Watch
 from apps.detection.pre_approvals import PreApprovalTerms
 from apps.detection.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
-from apps.incidents.terms import parse_severity
+from apps.incidents.lifecycle.terms import parse_severity
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import PlaybookKind

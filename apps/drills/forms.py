@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.approvals.rules.slots import join_names
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments.connection_roles import ROLES
+from apps.deployments.models.connection_roles import ROLES
 from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome
 from apps.drills.pickers import get_drill_environments, get_non_production_environments, get_required_roles

@@ -9,10 +9,10 @@ from django.utils.text import slugify
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle as services
 from apps.deployments import validation
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Environment, Service
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.services import Environment, Service
+from apps.deployments.services import lifecycle as services
 from apps.getting_started.discovery import ResourceChoice
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection

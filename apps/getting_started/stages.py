@@ -17,8 +17,8 @@ from apps.accounts.permissions.checks import may
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_approvers, get_participants, list_approver_roles
 from apps.core.database_functions import database_function
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
 from apps.people.users.duplicate_accounts import unconfirmed_link_filter
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
 from apps.releases.targets.candidates import Target, list_targets, select_for_proposal

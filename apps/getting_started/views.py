@@ -19,8 +19,8 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions.checks import may
 from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
-from apps.deployments.lifecycle import change_environment
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services.lifecycle import change_environment
 from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.discovery import ResourceChoice, list_discovery_providers

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models.services import Environment, EnvironmentConnection
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem, VerificationSample
 from apps.providers import registry
 from apps.providers.connections import credentials

@@ -8,9 +8,9 @@ from typing import TypedDict
 from django.db import models
 from django.db.models import F, Q
 
-from apps.deployments import verification
-from apps.deployments.monitoring import MAX_PATH_LENGTH
-from apps.deployments.verification import VerificationState
+from apps.deployments.models import verification
+from apps.deployments.models.monitoring import MAX_PATH_LENGTH
+from apps.deployments.models.verification import VerificationState
 from apps.health.window import Window
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 

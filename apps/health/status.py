@@ -14,9 +14,9 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.core.hooks import HookList
-from apps.deployments.live_sources import list_crashing_processes
-from apps.deployments.models import Environment
-from apps.health import readings
+from apps.deployments.models.live_sources import list_crashing_processes
+from apps.deployments.models.services import Environment
+from apps.health.samples import readings
 
 ERROR_RATE = "error_rate"
 MAX_NAMED_PROCESSES = 3

@@ -20,7 +20,7 @@ from apps.accounts.permissions.actors import Actor
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility, get_visibility
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.web.rest_api.references import get_or_404, get_viewer
 
 MERGED_CODE = "incident_merged"

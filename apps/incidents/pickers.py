@@ -10,7 +10,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.pickers.picker import Choice, QuerySetPicker
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
 from apps.web.pickers.registry import picker_factory

@@ -1,7 +1,8 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.deployments.archiving import register_archive_blocker
-from apps.incidents import archive_blockers, commitments, ineligible_commanders
+from apps.deployments.services.archiving import register_archive_blocker
+from apps.incidents.follow_ups import commitments
+from apps.incidents.lifecycle import archive_blockers, ineligible_commanders
 
 register_archive_blocker(archive_blockers.list_open_incidents)
 

@@ -1,3 +1,3 @@
 """Imports the modules that declare this app's periodic tasks, so that the worker finds them."""
 
-from apps.incidents import recovery
+from apps.incidents.impact import recovery

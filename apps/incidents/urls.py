@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from apps.incidents.client_import import CLIENT_IMPORT
+from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
 from apps.incidents.views import (
     closing,
     corrections,

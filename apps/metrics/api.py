@@ -11,7 +11,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may_in_any_scope
 from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import NotFoundError
-from apps.incidents.models import Severity
+from apps.incidents.models.incidents import Severity
 from apps.metrics import export
 from apps.metrics.aggregation import select_cases
 from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric

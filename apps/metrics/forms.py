@@ -14,7 +14,7 @@ from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models import Severity
+from apps.incidents.models.incidents import Severity
 from apps.metrics.definitions import METRICS
 from apps.metrics.metric_targets import MetricTarget
 from apps.metrics.selection import PRACTICE, PRODUCTION, Selection, build_selection

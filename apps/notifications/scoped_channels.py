@@ -7,7 +7,7 @@ from typing import Protocol, runtime_checkable
 from uuid import UUID
 
 from apps.accounts.permissions.scopes import get_scope
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 

@@ -17,8 +17,8 @@ from apps.detection.alert_incidents import format_title
 from apps.detection.detections import request_batch_pages, request_page
 from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
-from apps.incidents.models import URGENT_SEVERITIES, Incident
-from apps.incidents.scope import get_environment_ids
+from apps.incidents.impact.scope import get_environment_ids
+from apps.incidents.models.incidents import URGENT_SEVERITIES, Incident
 from apps.notifications.models import Notification
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_additional_connections
 from apps.paging import lifecycle, messages

@@ -11,9 +11,9 @@ from django.db.models import Q, QuerySet
 from apps.accounts.permissions.actors import Principal
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents.models import Incident
-from apps.incidents.scope import get_environment_ids
+from apps.deployments.models.services import EnvironmentConnection
+from apps.incidents.impact.scope import get_environment_ids
+from apps.incidents.models.incidents import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.paging import events

@@ -7,7 +7,7 @@ from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.checks import list_roles_with_permission, may
 from apps.accounts.permissions.visibility import can_see
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.notifications.personal_messages import RecipientChannels
 from apps.paging.models import Page, PageLevel
 from apps.paging.pagerduty_incidents import PAGING_ROLE

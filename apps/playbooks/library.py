@@ -19,7 +19,7 @@ from apps.accounts.models import Role, RoleAssignment
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.rules.procedures import Procedure
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
+from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection, Service
 from apps.people.roles.staffing import RoleRequirement
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue

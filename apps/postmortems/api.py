@@ -15,10 +15,10 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.incidents import scope
 from apps.incidents.api.schemas import IncidentParticipant
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.people.audit_log.permissions import may_read_audit_log
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness
 from apps.postmortems.document import export_markdown

@@ -13,9 +13,9 @@ from apps.checklists.models import ItemCompletion
 from apps.core.clock import format_timestamp
 from apps.incidents.api.schemas import IncidentSummaryResponse
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
-from apps.incidents.models import Attachment, Incident
-from apps.incidents.notes import sanitise_filename
-from apps.incidents.scope import get_runs_with_duplicates
+from apps.incidents.impact.scope import get_runs_with_duplicates
+from apps.incidents.models.incidents import Attachment, Incident
+from apps.incidents.timeline.notes import sanitise_filename
 from apps.metrics.segregation_of_duties.bundle import BundleFile, build_zip_response, iter_rollback_files, to_json_bytes
 from apps.metrics.selection import TimeRange
 from apps.postmortems.document import export_download

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from apps.core.exceptions import ForbiddenError
-from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter, get_with_duplicates
-from apps.incidents.models import Incident
-from apps.rollbacks.models import Rollback
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
+from apps.rollbacks.models.runs import Rollback
 
 
 def require_full_history(incident: Incident) -> None:

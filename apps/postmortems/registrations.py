@@ -1,6 +1,6 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.incidents.merging import register_merge_blocker
+from apps.incidents.lifecycle.merging import register_merge_blocker
 from apps.postmortems import lifecycle, tracked_tasks
 from apps.providers.connections.webhooks import hook_received
 

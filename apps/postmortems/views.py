@@ -17,7 +17,7 @@ from apps.accounts.permissions.visibility import filter_by_visibility, get_inter
 from apps.core.editing.forms import EditConflictError, is_restore
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.people.audit_log.permissions import may_read_audit_log

@@ -14,8 +14,8 @@ from apps.accounts.authentication import attempt_counter
 from apps.accounts.permissions.actors import Actor
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
-from apps.deployments.archive_guard import ArchivedError
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services.archive_guard import ArchivedError
 from apps.readiness import evaluation, permissions, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.notifications.tracking import track_problems

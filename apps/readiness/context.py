@@ -14,8 +14,8 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Deployment, Environment
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Deployment, Environment
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.library import get_definition

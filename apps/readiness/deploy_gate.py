@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, ScopedText, Visibility
-from apps.deployments.archive_guard import format_archived_reason
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import find_release_blocks
-from apps.deployments.models import Environment, Freeze, Service
+from apps.deployments.models.services import Environment, Freeze, Service
+from apps.deployments.services.archive_guard import format_archived_reason
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
 from apps.releases.gate import lookup, promotion, redeployment
@@ -21,9 +21,9 @@ from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import Resolution
 from apps.releases.marking import get_known_bad_reason
 from apps.releases.verdicts import KNOWN_BAD, Verdict
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.freeze_exemptions import is_exempt
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.freezes.exemptions import is_exempt
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.states import ACTIVE_STATES
 
 GateCheck = Callable[[Service, Environment, str, str], list[ScopedText]]  # the strings are the version and the commit

@@ -12,7 +12,7 @@ from pydantic import Field
 from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
-from apps.deployments.lookup import resolve_environment, resolve_service
+from apps.deployments.services.lookup import resolve_environment, resolve_service
 from apps.readiness import deploy_gate
 from apps.releases.gate.identification import IdentificationState
 from apps.releases.gate.promotion import Requirement, RequirementState

@@ -6,7 +6,7 @@ from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, REGISTE
 from apps.accounts.permissions.actors import Actor
 from apps.accounts.permissions.checks import may
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 
 CHECK_PERMISSIONS = (PROPOSE, APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER)
 

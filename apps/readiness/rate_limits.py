@@ -16,7 +16,7 @@ from django.db.models.functions import Greatest, Now
 from django.utils import timezone
 
 from apps.accounts.authentication import attempt_counter
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.providers.connections.findings import parse_findings
 from apps.providers.models import Connection
 from apps.providers.registry import UnknownProviderError, get_provider

@@ -14,8 +14,8 @@ from django.conf import settings
 
 from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.rules.slots import join_names
-from apps.deployments.image_models import ImageState
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.images import ImageState
+from apps.deployments.models.services import Deployment, Environment
 from apps.readiness import current, gate_overrides
 from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
 from apps.readiness.links import get_readiness_url

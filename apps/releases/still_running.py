@@ -15,7 +15,7 @@ from django.utils.dateparse import parse_datetime
 from apps.accounts.permissions.scopes import Scope
 from apps.accounts.permissions.visibility import Visibility
 from apps.core.database_functions import database_function
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.releases.verdicts import select_live_release_rollbacks
 
 

@@ -27,8 +27,8 @@ from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef,
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import Visibility
 from apps.core.database_functions import database_function
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Deployment, Environment, Release
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.services import Deployment, Environment, Release
 
 VerdictKind = Literal["rolled_back", "known_bad"]
 ROLLED_BACK: VerdictKind = "rolled_back"

@@ -12,10 +12,10 @@ from apps.checklists import lifecycle
 from apps.checklists.lifecycle import MAX_ITEM_LENGTH
 from apps.core.clock import database_now
 from apps.people.on_call.working_days import business_days_after
-from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import ChecklistItem, Definition
 from apps.playbooks.library import get_definition
-from apps.rollbacks.models import Rollback
+from apps.playbooks.lifecycle import upkeep
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import StepState
 from apps.timeline.audit_log import SYSTEM
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from typing import TypeVar
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.rollbacks import lifecycle
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import System
 

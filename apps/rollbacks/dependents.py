@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from apps.accounts.permissions.actors import Principal
-from apps.deployments.models import Dependency, Service
+from apps.deployments.models.services import Dependency, Service
 
 
 @dataclass(frozen=True)

@@ -9,17 +9,17 @@ from __future__ import annotations
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests import self_approval
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.joint_votes import require_participant
 from apps.approvals.requests.vote_consumption import translate_vote_errors
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
-from apps.deployments.models import Environment
-from apps.incidents import lifecycle
+from apps.deployments.models.services import Environment
+from apps.incidents.lifecycle import operations
 from apps.rollbacks import (
     checklists,
     environment_queue,
@@ -30,13 +30,13 @@ from apps.rollbacks import (
     step_requests,
     wake,
 )
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.outcomes.step_outcomes import load_uninterruptible_notice
 from apps.rollbacks.paused_runs import ApprovalValidity
 from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.step_outcomes import load_uninterruptible_notice
 from apps.rollbacks.transitions import record_run_event, transition_run
 from apps.timeline.audit_log import SYSTEM, System
 
@@ -325,7 +325,7 @@ def begin(rollback: Rollback, by: Person | System) -> None:
     """Apply the side effects of a start: open the `during` checklists, begin incident recovery, wake a worker."""
     checklists.open_checklists(rollback, "during")
     if rollback.kind == "rollback":
-        lifecycle.start_recovery(rollback.incident, by=by)
+        operations.start_recovery(rollback.incident, by=by)
     wake.wake_on_commit(rollback)
 
 

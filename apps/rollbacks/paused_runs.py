@@ -26,7 +26,7 @@ from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.evaluation import SubjectPolicy
 from apps.core.clock import database_now
 from apps.rollbacks import step_requests
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, DefaultRule, evaluate_for_run
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title

@@ -9,20 +9,20 @@ from functools import cached_property
 from typing import Generic, NamedTuple, TypeVar
 
 from apps.approvals.rules.slots import join_names
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
-from apps.rollbacks.effects import get_effects
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
+from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.formatting import list_destructive_previews
 from apps.rollbacks.planning.plan_types import PlanDocument, SchemaVerdictSpec, load_plan
 from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.stored_types import Finding
 
 T = TypeVar("T", covariant=True)
 MemberT = TypeVar("MemberT", bound="Member")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from apps.accounts.models import Person
-from apps.incidents import lifecycle as incidents
-from apps.incidents import scope
-from apps.incidents.models import Incident
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.incidents.impact import scope
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.models.incidents import Incident
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, System
 

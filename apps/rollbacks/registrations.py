@@ -1,15 +1,15 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.deployments.archiving import register_archive_blocker
 from apps.deployments.freezes import lifting
-from apps.incidents import merging, next_step
+from apps.deployments.services.archiving import register_archive_blocker
+from apps.incidents.follow_ups import next_step
+from apps.incidents.lifecycle import merging
 from apps.people.users.erasure import register_erasure_blocker
 from apps.providers.connections.webhooks import hook_received
 from apps.releases.tracking import release_changes
 from apps.releases.verification.hooks import register_verification_blocker
 from apps.rollbacks import (
-    blocked_runs,
     blockers,
     commands,
     environment_queue,
@@ -20,6 +20,7 @@ from apps.rollbacks import (
     wake,
 )
 from apps.rollbacks.engine import release_cause, step_approvals
+from apps.rollbacks.freezes import blocked_runs
 from apps.rollbacks.interventions import results
 from apps.rollbacks.planning import approval_rules, remarks
 

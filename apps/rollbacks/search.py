@@ -13,10 +13,10 @@ from apps.accounts.permissions.visibility import (
     get_internal_visibility,
     get_visibility,
 )
-from apps.incidents.labels import get_label, restrict_title_match
-from apps.incidents.models import Incident
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.incidents.models.incidents import Incident
+from apps.incidents.page.labels import get_label, restrict_title_match
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.web.search.candidates import (
     MAX_INTERSECTED_TERMS,
     TRIGRAM_LENGTH,

@@ -16,7 +16,7 @@ from apps.approvals.requests import lifecycle
 from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.states import FINAL_STATES, STEP_TRANSITIONS, RollbackState
 from apps.timeline.audit_log import SYSTEM, System

@@ -7,8 +7,8 @@ from datetime import datetime
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Attempt, FollowUpStage, Rollback, Step
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Attempt, FollowUpStage, Rollback, Step
 from apps.rollbacks.states import (
     ATTEMPT_TRANSITIONS,
     FINAL_STATES,

@@ -10,11 +10,11 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import Service
+from apps.deployments.models.services import Service
 from apps.playbooks import permissions
 from apps.playbooks.commands.requested import is_offer_key
+from apps.playbooks.lifecycle.publication import UNCHECKED_IMPORT
 from apps.playbooks.models import Document
-from apps.playbooks.publication import UNCHECKED_IMPORT
 from apps.runbook_import import stored_drafts
 from apps.runbook_import.extraction.categories import BlockCategory
 from apps.runbook_import.importer import ImportResult, Outline, import_source, read_outline

@@ -15,9 +15,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.playbooks import lifecycle, review
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.writer import content_hash, to_yaml
+from apps.playbooks.lifecycle import review
+from apps.playbooks.lifecycle import revisions as lifecycle
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.runbook_import.extraction.drafts import Draft
 from apps.runbook_import.importer import DEFAULT_SLUG, ImportResult, Outline

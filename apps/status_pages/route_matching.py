@@ -8,8 +8,8 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.accounts.permissions.visibility import FULL_VISIBILITY
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.updates.posting import list_receiving_audiences

@@ -18,19 +18,19 @@ from apps.approvals.models import ApprovalRequest
 from apps.core.api.responses import ResponseSchema
 from apps.core.clock import format_timestamp
 from apps.deployments import events as deployments
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.incidents import events as incidents
-from apps.incidents import scope
-from apps.incidents.models import Incident, Note
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident, Note
 from apps.paging import events as paging
 from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
 from apps.rollbacks.api.schemas.outcomes import PlannedEffect
-from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.groups import events as groups
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about, get_subject_kind
 from apps.timeline.event_kinds import EventKind, ReasonDetails

@@ -26,16 +26,16 @@ from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
-from apps.deployments import lifecycle
-from apps.deployments.schedule_models import ReleaseWindow, Reservation
+from apps.deployments.models.scheduling import ReleaseWindow, Reservation
+from apps.deployments.services import lifecycle
 from apps.detection.models import Alert, AlertRule, Watch
 from apps.drills.models import Drill
-from apps.incidents import notes, streams
 from apps.incidents.events import NOTE_ADDED
+from apps.incidents.timeline import notes, streams
 from apps.paging.models import Page
 from apps.people.access import tokens
-from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.rollbacks.proposals import proposing
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -95,7 +95,7 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
 
 def create_group(scenario: Scenario, rollback: Any) -> Any:
     """Propose a coordinated rollback whose only member is in the hidden environment."""
-    prepared = proposals.prepare(
+    prepared = proposing.prepare(
         scenario.incident, by=scenario.rae, revision=rollback.revision, target=scenario.good, inputs={}
     )
     return group_proposals.propose([group_proposals.MemberDraft(1, *prepared)])

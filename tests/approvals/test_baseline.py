@@ -9,18 +9,18 @@ from django.db import DatabaseError, connection, transaction
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
-from apps.approvals.ballot import Ballot
 from apps.approvals.baseline import review
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.entries import load_changes
 from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers, list_unreviewed_changes
 from apps.approvals.models import ApprovalRequest, Baseline, BaselineEntry, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.requests.lifecycle import cast_vote, request_approval
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules.evaluation import evaluate_policy
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import lifecycle as services
+from apps.deployments.services import lifecycle as services
 from apps.people.roles import changes
 from apps.people.users.duplicate_accounts import find_duplicates, mark_distinct
 from apps.providers.connections import lifecycle as connections

@@ -15,10 +15,10 @@ from django.db import DatabaseError, IntegrityError, transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
-from apps.approvals.ballot import Ballot
 from apps.approvals.break_glass import bypass, lifecycle
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError

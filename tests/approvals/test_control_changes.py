@@ -15,15 +15,15 @@ from apps.accounts.authentication.mfa_policy import set_required
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import GroupMapping, Organisation, Person, Role
 from apps.approvals import rule_lifecycle, single_operator
-from apps.approvals.ballot import Ballot
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote, request_approval
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.models import Service
+from apps.deployments.models.services import Service
 from apps.people.roles import changes, directory_groups
 from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM

@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.approvals.api.schemas import ApprovalStatus
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
-from apps.approvals.request_card import build_card
+from apps.approvals.views.request_card import build_card
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.people.users.duplicate_accounts import mark_distinct

@@ -9,9 +9,10 @@ from typing import Any
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Role, Substitute
-from apps.approvals import events, request_card
-from apps.approvals.ballot import Ballot
+from apps.approvals import events
 from apps.approvals.requests import expiry, lifecycle
+from apps.approvals.requests.ballot import Ballot
+from apps.approvals.views import request_card
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

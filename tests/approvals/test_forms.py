@@ -3,7 +3,7 @@
 import pytest
 from django.http import QueryDict
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.views.forms import ReminderForm, VoteForm
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks.views.forms import PlanVoteForm

@@ -8,10 +8,10 @@ import pytest
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy

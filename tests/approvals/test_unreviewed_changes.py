@@ -11,14 +11,14 @@ from django.test.utils import CaptureQueriesContext
 
 from apps.accounts.models import Role, RoleAssignment
 from apps.approvals.approver_preview import PreviewQuery, build_preview
-from apps.approvals.ballot import Ballot
 from apps.approvals.baseline import review
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import lifecycle as services
+from apps.deployments.services import lifecycle as services
 from apps.portal.monitoring import doctor
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM

@@ -17,9 +17,9 @@ from apps.accounts import grants
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Grant, Person, Role, Substitute, User
 from apps.approvals import permissions
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.expiry import process_deadlines
 from apps.core.clock import database_now
 from apps.timeline.audit_log import SYSTEM

@@ -17,9 +17,9 @@ from django.test import Client
 
 from apps.accounts.models import Person
 from apps.approvals import events
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError

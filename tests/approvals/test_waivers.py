@@ -10,10 +10,10 @@ import pytest
 from apps.accounts import lifecycle
 from apps.accounts.models import GroupMapping, Person, Role, RoleAssignment
 from apps.approvals import single_operator
-from apps.approvals.ballot import Ballot
 from apps.approvals.baseline.unreviewed import list_unreviewed_changes
 from apps.approvals.control_changes import store_change
 from apps.approvals.models import ApprovalRequest, ControlChange, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
@@ -21,7 +21,7 @@ from apps.approvals.rules import removed_approvers
 from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.vocabulary import REQUEST_KINDS
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.people.roles import changes, directory_groups
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in

@@ -16,11 +16,12 @@ from apps.assistants import references
 from apps.assistants.results import MAX_RESULT_LENGTH, build_result
 from apps.assistants.tools import TOOLS
 from apps.detection.detections import record_detection
-from apps.incidents import lifecycle, merging, notes
-from apps.incidents.models import Incident, Note
+from apps.incidents.lifecycle import merging, operations
+from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.timeline import notes
 from apps.portal import urls
 from apps.portal.http import errors
-from apps.rollbacks.declaration import select_incident
+from apps.rollbacks.proposals.declaration import select_incident
 from apps.status_pages.status_page import public_page, stakeholder_home, uptime
 from apps.timeline.models import Event
 from apps.web.rest_api import tokens
@@ -57,7 +58,7 @@ def incident(rae, environment):
 
 def declare(person, environment):
     fields = {"title": "Checkout fails", "severity": "P2", "summary": "Internal detail"}
-    return lifecycle.declare(
+    return operations.declare(
         person.organisation, by=person, service=environment.service, environment=environment, **fields
     )
 

@@ -24,7 +24,7 @@ from django.utils import timezone
 
 from apps.checks import probe
 from apps.checks.models import Probe
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection, FreezeSwitch
+from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection, FreezeSwitch
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.releases.targets import probe as target_probe

@@ -36,7 +36,7 @@ from django.conf import settings
 from django.test import Client
 from django.urls import reverse
 from apps.accounts.models import Person
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 person, client = Person.objects.get(email={USER!r}), Client()
 client.force_login(person.user)
 incident = Incident.objects.filter(organisation=person.organisation).active().earliest("number")

@@ -16,7 +16,8 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.incidents import lifecycle, streams
+from apps.incidents.lifecycle import operations
+from apps.incidents.timeline import streams
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory
@@ -32,7 +33,7 @@ def incident(transactional_db: None) -> Any:
     from tests.accounts.factories import PersonFactory
 
     rae = PersonFactory(organisation=environment.organisation, roles=["incident-commander"])
-    return lifecycle.declare(
+    return operations.declare(
         environment.organisation,
         by=rae,
         title="Slow",

@@ -10,13 +10,13 @@ from django.db import DatabaseError, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.chat import accounts, submissions
 from apps.chat.models import ChatSubmission
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration

@@ -3,11 +3,11 @@
 import pytest
 
 from apps.checks import monitoring_preview
-from apps.deployments.lifecycle import change_environment
-from apps.deployments.monitoring import Monitoring, MonitoringChange
-from apps.health.http import ProbeResult
-from apps.health.probing import PathResult
-from apps.health.redirects import RedirectChain
+from apps.deployments.models.monitoring import Monitoring, MonitoringChange
+from apps.deployments.services.lifecycle import change_environment
+from apps.health.probes.http import ProbeResult
+from apps.health.probes.probing import PathResult
+from apps.health.probes.redirects import RedirectChain
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.http_client import Response
 from tests.accounts.conftest import sign_in

@@ -14,8 +14,8 @@ from apps.checks import probe_interval
 from apps.checks.models import Probe
 from apps.checks.probe import run_due_probes
 from apps.checks.templatetags.probe_intervals import describe_probe_intervals
-from apps.health import readings
 from apps.health.models import ProbeRound
+from apps.health.samples import readings
 from apps.health.status import get_health
 from apps.releases.views.service_page import build_environment_panels
 from apps.rollbacks.progress.chart import build_chart

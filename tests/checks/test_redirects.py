@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from apps.checks.url_checks import run_check
-from apps.deployments.models import Environment
-from apps.health import redirects, served_version
+from apps.deployments.models.services import Environment
+from apps.health.probes import redirects, served_version
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.network import egress_policy, transport
 from tests.adapters.support.relay import write_certificate

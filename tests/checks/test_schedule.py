@@ -6,9 +6,9 @@ import pytest
 from django.utils import timezone
 
 from apps.checks import probe, probe_interval
-from apps.deployments.lifecycle import change_environment
-from apps.deployments.models import Environment
-from apps.deployments.monitoring import MonitoringChange
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models.services import Environment
+from apps.deployments.services.lifecycle import change_environment
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.status import get_health
 from apps.portal.monitoring import metrics

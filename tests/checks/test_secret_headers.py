@@ -4,10 +4,10 @@ import pytest
 from cryptography.fernet import Fernet
 
 from apps.checks.url_checks import run_check
-from apps.deployments.lifecycle import change_environment
-from apps.deployments.monitoring import MonitoringChange
-from apps.health import served_version
-from apps.health.probing import probe_paths
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.services.lifecycle import change_environment
+from apps.health.probes import served_version
+from apps.health.probes.probing import probe_paths
 from apps.timeline.audit_log import SYSTEM
 from tests.checks.support.probing import probe_environment
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models import Deployment
-from apps.health.served_version import fetch_version
+from apps.deployments.models.services import Deployment
+from apps.health.probes.served_version import fetch_version
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.tracking.serving import check_serving
 from tests.incidents.factories import create_live_deployment

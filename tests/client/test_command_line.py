@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from apps.deployments import lifecycle
-from apps.deployments.models import Deployment
-from apps.rollbacks.models import Rollback
+from apps.deployments.models.services import Deployment
+from apps.deployments.services import lifecycle
+from apps.rollbacks.models.runs import Rollback
 from rollback_portal.client import command_line, terminal, watching
 from rollback_portal.instance.data_dir import ROOT
 from tests.client.support.command_line import RunCli, run_cli

@@ -56,7 +56,7 @@ def test_migrations_and_their_operations_import_no_application_code() -> None:
 @pytest.mark.parametrize(
     "source",
     [
-        "from apps.rollbacks.models import Rollback",
+        "from apps.rollbacks.models.runs import Rollback",
         "from apps.timeline.isolation.foreign_keys import OrganisationRow",
         "from .. import models",
         "def forwards():\n    import rollback_portal.sdk",

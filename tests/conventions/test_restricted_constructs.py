@@ -21,7 +21,7 @@ STATE_TRANSITION_MODULES = {
     "apps/releases/verification/verdict_storage.py": "stores the verdict of an observation",
     "apps/drills/states.py": "move()",
     "apps/incidents/states.py": "move()",
-    "apps/playbooks/states.py": "move()",
+    "apps/playbooks/lifecycle/states.py": "move()",
     "apps/postmortems/states.py": "move()",
     "apps/readiness/checking.py": "stores the readiness of an environment",
     "apps/readiness/notifications/dispatch.py": "stores the state that a recipient was last notified of",

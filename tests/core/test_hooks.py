@@ -13,7 +13,7 @@ from apps.accounts import dual_control
 from apps.accounts.models import Person
 from apps.approvals.rules import procedures
 from apps.core.hooks import HookList, RequiredHook
-from apps.incidents import next_step
+from apps.incidents.follow_ups import next_step
 from apps.providers.connections import changes
 from apps.releases.tracking import release_changes
 from apps.timeline.live import stream

@@ -7,7 +7,7 @@ from django.urls import reverse
 
 from apps.core.exceptions import ApplicationError
 from apps.databases.models import SchemaExemption
-from apps.deployments import archiving
+from apps.deployments.services import archiving
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

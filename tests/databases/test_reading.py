@@ -9,7 +9,7 @@ from django.utils import timezone
 from apps.databases import reading, schedule
 from apps.databases.evidence import Gap
 from apps.databases.models import SchemaBaseline, SchemaComparison, SchemaSnapshot, SchemaSource
-from apps.deployments import archiving, lifecycle
+from apps.deployments.services import archiving, lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, Shop, list_breaking_names
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

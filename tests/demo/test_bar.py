@@ -13,7 +13,7 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Person, User
 from apps.core.ids import new_id
 from apps.demo.events import ACCOUNT_SWITCHED
-from apps.deployments.lifecycle import create_service
+from apps.deployments.services.lifecycle import create_service
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory

@@ -13,12 +13,12 @@ from apps.accounts.models import Person
 from apps.checks.probe import claim_due_environments
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.widgets import PickerWidget
-from apps.deployments import archiving, lifecycle
-from apps.deployments.archive_guard import ArchivedError
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.deployments.production.account_usage import reaches_production
-from apps.incidents import lifecycle as incidents
-from apps.incidents.models import Incident
+from apps.deployments.services import archiving, lifecycle
+from apps.deployments.services.archive_guard import ArchivedError
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.models.incidents import Incident
 from apps.releases.overview import get_production_environments
 from apps.releases.tracking import poll_schedule
 from apps.status_pages.status_page import public_page

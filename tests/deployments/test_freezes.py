@@ -6,13 +6,13 @@ import pytest
 from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments import lifecycle
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models import Environment, Freeze, FreezeSwitch
+from apps.deployments.models.services import Environment, Freeze, FreezeSwitch
+from apps.deployments.services import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory

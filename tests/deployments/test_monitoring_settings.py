@@ -5,11 +5,11 @@ from cryptography.fernet import Fernet
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle
-from apps.deployments.monitoring import MonitoringChange
-from apps.deployments.monitoring_models import MonitoringHeaders
-from apps.deployments.monitoring_settings import clean_paths, load_headers
-from apps.health.source_changes import get_error_threshold_at
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models.monitoring_headers import MonitoringHeaders
+from apps.deployments.services import lifecycle
+from apps.deployments.services.monitoring_settings import clean_paths, load_headers
+from apps.health.samples.source_changes import get_error_threshold_at
 from apps.providers.connections import key_rotation
 from apps.timeline.models import Event
 from tests.deployments.conftest import make_api_client, make_browser

@@ -8,8 +8,8 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments import lifecycle
-from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
+from apps.deployments.models.services import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
+from apps.deployments.services import lifecycle
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM

@@ -11,13 +11,13 @@ import pytest
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.deployments.freezes import kill_switch, lifting
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models import Environment
-from apps.playbooks import lifecycle as playbooks
+from apps.deployments.models.services import Environment
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.models import Playbook
 from apps.releases.targets import probe as target_probe
 from apps.releases.tracking import host_polling, live_release

@@ -6,9 +6,9 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments import archiving
+from apps.deployments.services import archiving
 from apps.detection.models import AlertRule
-from apps.incidents import terms
+from apps.incidents.lifecycle import terms
 from apps.status_pages.models import Component, Maintenance, Route, StatusPage
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

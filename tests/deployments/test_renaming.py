@@ -11,10 +11,10 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import require_acceptance
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle
-from apps.deployments.models import Environment, Service
-from apps.playbooks import lifecycle as playbooks
+from apps.deployments.models.services import Environment, Service
+from apps.deployments.services import lifecycle
 from apps.playbooks.library import get_definition
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.releases.tracking import deployment_import
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

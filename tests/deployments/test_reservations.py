@@ -8,9 +8,10 @@ import pytest
 from django.utils import timezone
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments import lifecycle, reservations
-from apps.deployments.schedule_models import Reservation
-from apps.deployments.windows import cancel_window, find_window, list_windows, plan_window
+from apps.deployments.models.scheduling import Reservation
+from apps.deployments.scheduling import reservations
+from apps.deployments.scheduling.windows import cancel_window, find_window, list_windows, plan_window
+from apps.deployments.services import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import make_api_client, make_browser

@@ -11,14 +11,14 @@ from django.test import Client
 
 from apps.accounts.grants import create_group
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.clock import database_now, frozen_at
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import archiving, lifecycle
-from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
-from apps.deployments.models import Freeze
+from apps.deployments.models.freeze_schedule import ScheduleInput
+from apps.deployments.models.services import Freeze
+from apps.deployments.services import archiving, lifecycle
 from apps.drills import calendar_feed
 from apps.readiness.deploy_gate import check_no_freeze
 from tests.accounts.factories import PersonFactory, RoleFactory

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments import service_description
-from apps.deployments.service_description import DependencySpec, change_service, parse_dependency
+from apps.deployments.services import description
+from apps.deployments.services.description import DependencySpec, change_service, parse_dependency
 from apps.people.roles import changes
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -29,10 +29,10 @@ def test_dependency_line_is_parsed(line: str, expected: DependencySpec) -> None:
 def test_readded_components_keep_their_identity(production, ada) -> None:
     service = production.service
     change_service(service, by=ada, components=["Share links", "Tasks"])
-    components = service_description.list_components(service)
+    components = description.list_components(service)
     change_service(service, by=ada, components=["Tasks"])
     change_service(service, by=ada, components=["Tasks", "Share links"])
-    assert service_description.list_components(service) == components[::-1]
+    assert description.list_components(service) == components[::-1]
 
 
 def test_form_links_dependencies_to_internal_services(production, mavericks, ada, ivo) -> None:
@@ -67,7 +67,5 @@ def test_dependencies_omit_services_hidden_from_viewer(production, mavericks, ad
     role = changes.create_role(mavericks, by=SYSTEM, name="Guest")
     changes.set_grant(role, production.service, permission_codes=["see", "see_internal"], by=SYSTEM)
     guest = PersonFactory(organisation=mavericks, name="Gus", roles=["guest"])
-    assert [str(dependency) for dependency in service_description.list_dependencies(production.service, guest)] == [
-        "PDFKit"
-    ]
+    assert [str(dependency) for dependency in description.list_dependencies(production.service, guest)] == ["PDFKit"]
     assert "Secret" not in make_api_client(guest, "read").get("/api/v1/services/portal").content.decode()

@@ -5,14 +5,14 @@ import json
 import pytest
 from django.urls import reverse
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import ApplicationError
-from apps.deployments import lifecycle
 from apps.deployments.production.account_history import release_accounts
 from apps.deployments.production.account_usage import get_roles_reaching_production, reaches_production
 from apps.deployments.production.separation import mark_separate
+from apps.deployments.services import lifecycle
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Runner

@@ -10,22 +10,23 @@ import pytest
 from django.db import DatabaseError, transaction
 from django.test import Client
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import lifecycle as deployments
+from apps.deployments.services import lifecycle as deployments
 from apps.detection import conflict_of_interest, pre_approvals, user_reports, watches
 from apps.detection.models import Watch
 from apps.detection.trigger import TriggerState
 from apps.people.access import tokens
-from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.providers.connections import credentials
 from apps.providers.connections import lifecycle as connections
-from apps.rollbacks import lifecycle, proposals
-from apps.rollbacks.models import Rollback
+from apps.rollbacks import lifecycle
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.proposals import proposing
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
@@ -83,7 +84,7 @@ def test_reporter_can_approve_after_another_person_replans(calm_scenario: Any) -
         severity="P1",
     )
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
-    approve(proposals.replan(rollback, *proposals.prepare_replan(rollback, by=calm_scenario.rae)), calm_scenario.ava)
+    approve(proposing.replan(rollback, *proposing.prepare_replan(rollback, by=calm_scenario.rae)), calm_scenario.ava)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
 

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments import lifecycle
-from apps.playbooks import lifecycle as playbooks
+from apps.deployments.services import lifecycle
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.incidents.factories import create_live_deployment

@@ -15,13 +15,13 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.launchdarkly.provider import LaunchDarkly
 from rollback_portal.sdk.contract import Outcome

@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.deployments.models import Environment
-from apps.health.error_rate import MAX_ROUNDS_PER_WINDOW, ErrorSample, sum_window
-from apps.health.rounds import build_round
+from apps.deployments.models.services import Environment
+from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, ErrorSample, sum_window
+from apps.health.samples.rounds import build_round
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

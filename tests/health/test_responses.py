@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from apps.health.responses import CACHE_STATUS_HEADERS, Responder, classify
+from apps.health.probes.responses import CACHE_STATUS_HEADERS, Responder, classify
 from rollback_portal.sdk.http_client import Response
 
 CASES = {

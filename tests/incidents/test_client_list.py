@@ -6,8 +6,8 @@ import pytest
 
 from apps.core.exceptions import ForbiddenError
 from apps.core.parsing import ParseError
-from apps.incidents import terms
-from apps.incidents.client_import import CLIENT_IMPORT
+from apps.incidents.lifecycle import terms
+from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
 from apps.timeline.audit_log import SYSTEM
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview

@@ -16,12 +16,12 @@ from django.utils import timezone
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.dashboard.feed import build_feed, get_events
 from apps.dashboard.situation import Situation
-from apps.incidents import notes as incident_notes
-from apps.incidents.file_types import detect_file_type
-from apps.incidents.models import Note
+from apps.incidents.models.incidents import Note
 from apps.incidents.page import timeline
 from apps.incidents.page.timeline import TimelineFilter
-from apps.incidents.streams import INTERNAL
+from apps.incidents.timeline import notes as incident_notes
+from apps.incidents.timeline.file_types import detect_file_type
+from apps.incidents.timeline.streams import INTERNAL
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory

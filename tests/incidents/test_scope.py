@@ -13,11 +13,14 @@ from apps.accounts import permission_codes
 from apps.approvals.models import Rule
 from apps.communications.incidents import routes
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.service_description import change_service
+from apps.deployments.services.description import change_service
 from apps.detection.detections import record_detection
-from apps.incidents import events, lifecycle, scope, scope_changes, streams
-from apps.incidents.models import Incident
-from apps.incidents.scope_changes import ImpactChange
+from apps.incidents import events
+from apps.incidents.impact import scope, scope_changes
+from apps.incidents.impact.scope_changes import ImpactChange
+from apps.incidents.lifecycle import operations
+from apps.incidents.models.incidents import Incident
+from apps.incidents.timeline import streams
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.status_page import public_page, uptime
 from apps.status_pages.status_page.banner import Banner
@@ -155,7 +158,7 @@ def test_any_failing_environment_guards_the_resolution(environment, billing, inc
     record_probe_round(billing, 10)
     for person, names_billing in ((ian, True), (create_member(environment.service), False)):
         with pytest.raises(ApplicationError) as raised:
-            lifecycle.resolve(incident, by=person)
+            operations.resolve(incident, by=person)
         assert (raised.value.code, "billing" in raised.value.message) == ("limit_broken", names_billing)
 
 
@@ -169,7 +172,7 @@ def test_move_replaces_the_environment_with_its_suspect_and_commander(
     environment, billing, ian, api_client_for
 ) -> None:
     incident = IncidentFactory(environment=environment, by=create_member(environment.service))
-    lifecycle.identify(incident, by=ian, suspect=create_live_deployment(environment, "v2", 5))
+    operations.identify(incident, by=ian, suspect=create_live_deployment(environment, "v2", 5))
     response = api_client_for(ian).patch(f"/incidents/{incident.pk}", {**BILLING, "title": "Invoices fail"})
     assert list_impacts(response) == [("billing", "partial_outage")]
     assert [response.json()[name] for name in ("title", "suspect", "commander")] == ["Invoices fail", None, None]
@@ -218,9 +221,9 @@ def test_suspect_components_and_breaches_of_a_hidden_service_stay_hidden(
 ) -> None:
     member, path = create_member(environment.service), f"/incidents/{incident.pk}"
     api_client_for(ian).put(f"{path}/affected", {"components": [{"service": "billing", "name": "Invoices"}]})
-    lifecycle.identify(incident, by=ian, suspect=create_live_deployment(billing, "v77.7.0", 90))
+    operations.identify(incident, by=ian, suspect=create_live_deployment(billing, "v77.7.0", 90))
     record_probe_round(billing, 10)
-    lifecycle.resolve(incident, by=ian, anyway=True)
+    operations.resolve(incident, by=ian, anyway=True)
 
     def find_hidden_names(response) -> list[str]:
         assert response.status_code == 200

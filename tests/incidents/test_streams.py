@@ -10,7 +10,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from apps.accounts import lifecycle
-from apps.incidents import notes, streams
+from apps.incidents.timeline import notes, streams
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.live import topics

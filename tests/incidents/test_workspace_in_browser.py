@@ -8,11 +8,11 @@ import pytest
 from django.db import connections
 from playwright.sync_api import expect
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.checklists.lifecycle import create_checklist
-from apps.deployments.models import Service
-from apps.incidents import notes
-from apps.incidents.scope import add_environments
+from apps.deployments.models.services import Service
+from apps.incidents.impact.scope import add_environments
+from apps.incidents.timeline import notes
 from apps.rollbacks.engine import worker
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.timeline.audit_log import SYSTEM

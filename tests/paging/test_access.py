@@ -9,8 +9,8 @@ from django.urls import reverse
 
 from apps.accounts.models import Grant
 from apps.detection.models import AlertRule
-from apps.incidents.merging import merge
-from apps.incidents.scope import add_environments
+from apps.incidents.impact.scope import add_environments
+from apps.incidents.lifecycle.merging import merge
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
 from apps.paging.models import Page

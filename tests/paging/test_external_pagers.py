@@ -5,10 +5,10 @@ from importlib import import_module
 import pytest
 from django.db import connection
 
-from apps.incidents import lifecycle as incidents
-from apps.incidents.corrections import correct
-from apps.incidents.merging import merge
-from apps.incidents.scope_changes import move
+from apps.incidents.impact.scope_changes import move
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.lifecycle.corrections import correct
+from apps.incidents.lifecycle.merging import merge
 from apps.notifications.delivery import MAX_ATTEMPTS
 from apps.notifications.events import NOTICE_FAILED
 from apps.notifications.models import Notification

@@ -12,8 +12,8 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.dual_control import PendingChange
 from apps.accounts.models import Person, Role
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.voters.involvement import format_involvement
 from apps.core.exceptions import ApplicationError

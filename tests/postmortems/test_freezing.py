@@ -10,11 +10,13 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
 from apps.checklists.lifecycle import create_checklist, set_item_result
 from apps.core.exceptions import ApplicationError
-from apps.deployments import archiving, renaming
+from apps.deployments.services import archiving, renaming
 from apps.detection.models import IncidentDetection
 from apps.detection.verdicts import set_verdict
-from apps.incidents import corrections, merging, notes, scope_changes
-from apps.incidents import lifecycle as incidents
+from apps.incidents.impact import scope_changes
+from apps.incidents.lifecycle import corrections, merging
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.timeline import notes
 from apps.people.users.erasure import erase
 from apps.postmortems import follow_ups, lifecycle, staleness
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown

@@ -15,8 +15,9 @@ from markdown_it import MarkdownIt
 from apps.checklists import lifecycle as checklists
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents import corrections, notes, terms
-from apps.incidents.commitments import list_open_follow_ups
+from apps.incidents.follow_ups.commitments import list_open_follow_ups
+from apps.incidents.lifecycle import corrections, terms
+from apps.incidents.timeline import notes
 from apps.notifications.models import Notification
 from apps.postmortems import draft, evidence, follow_ups, lifecycle
 from apps.postmortems.document import export_markdown

@@ -15,8 +15,8 @@ from django.test import Client
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.core.clock import database_now
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents.commitments import list_follow_ups
+from apps.deployments.models.services import EnvironmentConnection
+from apps.incidents.follow_ups.commitments import list_follow_ups
 from apps.notifications.models import Notification
 from apps.postmortems import follow_ups, lifecycle, tracked_tasks
 from apps.timeline.models import Event

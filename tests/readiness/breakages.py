@@ -10,7 +10,7 @@ from apps.accounts.models import Organisation, Role, RoleAssignment, User
 from apps.approvals import single_operator
 from apps.approvals.models import Rule
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
 from apps.people.roles.changes import set_substitutes
 from apps.playbooks.models import Playbook
 from apps.providers.connections import lifecycle as connections

@@ -1,8 +1,8 @@
 """The deployment gate that pipelines query."""
 
 from apps.accounts.models import Person
-from apps.deployments import lifecycle
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services import lifecycle
 from apps.playbooks import library
 from apps.playbooks.models import Playbook
 from apps.readiness import deploy_gate

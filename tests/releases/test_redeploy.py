@@ -10,8 +10,8 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.core.exceptions import ForbiddenError
-from apps.deployments import lifecycle
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services import lifecycle
 from apps.playbooks import library
 from apps.readiness import deploy_gate
 from apps.releases.tracking.live_release import record_went_live

@@ -7,14 +7,14 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.deployments import lifecycle
 from apps.deployments.freezes.lifecycle import freeze_all
+from apps.deployments.services import lifecycle
 from apps.providers.models import Connection
-from apps.rollbacks import proposals
 from apps.rollbacks.contract_checks.session import ContractSession
 from apps.rollbacks.lifecycle import vote_on_run
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Finding
@@ -141,7 +141,7 @@ def test_active_rollback_of_the_project_blocks_the_checks(connection, admin, dri
     approver = PersonFactory(organisation=admin.organisation, roles=["technical-lead"])
     revision, target = get_shipped_revision(admin.organisation, "instant-rollback"), staging.deployments.get(good=True)
     incident = declare_incident(staging, commander)
-    run = proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
+    run = proposing.propose(*proposing.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
     vote_on_run(run, Ballot("approve", run.plan_hash, accepts=list_statements(run.approval_request)), by=approver)
     with pytest.raises(CommandError, match=run.reference):
         run_command(connection, admin, "--roll-back", "--yes")

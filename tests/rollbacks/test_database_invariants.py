@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, IntegrityError, connection, connections, transaction
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models import Attempt, Plan, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Plan, Rollback, Step
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.rollbacks.support.start_races import force_state

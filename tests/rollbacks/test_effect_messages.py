@@ -12,7 +12,7 @@ from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import run_messages
 from apps.rollbacks import events
 from apps.rollbacks.api.schemas.rollbacks import RollbackBase
-from apps.rollbacks.effects import get_planned_effects
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome, Effects
 from apps.timeline.models import Event
 from apps.webhooks.payloads import RollbackEventData

@@ -2,8 +2,8 @@
 
 from django.urls import reverse
 
-from apps.rollbacks.effects import get_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_effects
 from tests.accounts.conftest import sign_in
 from tests.playbooks.conftest import api_client_for
 from tests.rollbacks.claims import read_text

@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import database_now, frozen_at
-from apps.deployments import lifecycle
-from apps.deployments.freeze_schedule import ScheduleInput
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.freeze_schedule import ScheduleInput
+from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.services import lifecycle
 from apps.readiness.deploy_gate import check_no_freeze
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

@@ -7,14 +7,14 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import database_now, frozen_at
-from apps.deployments import lifecycle as services
-from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
 from apps.deployments.freezes.lifecycle import freeze as create_freeze
-from apps.deployments.models import Freeze, FreezeSwitch
+from apps.deployments.models.freeze_schedule import ScheduleInput
+from apps.deployments.models.services import Freeze, FreezeSwitch
+from apps.deployments.services import lifecycle as services
 from apps.readiness.deploy_gate import check_no_freeze, evaluate_gate
-from apps.rollbacks.blocked_runs import describe_lift_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

@@ -1,7 +1,7 @@
 """The list of rollbacks and pending approvals."""
 
-from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes.lifecycle import freeze_all
+from apps.deployments.services import lifecycle as deployments
 from tests.accounts.conftest import sign_in
 
 

@@ -9,17 +9,17 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rules.slots import expand_slots
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models import Attempt, Rollback
-from apps.rollbacks.step_outcomes import InFlightRequest, OutcomeSummary, format_ranges, summarise_outcomes
+from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.outcomes.step_outcomes import InFlightRequest, OutcomeSummary, format_ranges, summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS

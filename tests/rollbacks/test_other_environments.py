@@ -5,15 +5,16 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.dashboard.situation import Situation
-from apps.incidents import scope, scope_changes
-from apps.incidents.environment_status import list_statuses
-from apps.incidents.models import Incident
-from apps.rollbacks import lifecycle, proposals
-from apps.rollbacks.models import Rollback
+from apps.incidents.impact import scope, scope_changes
+from apps.incidents.impact.environment_status import list_statuses
+from apps.incidents.models.incidents import Incident
+from apps.rollbacks import lifecycle
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.approval_rules import evaluate_for_run
+from apps.rollbacks.proposals import proposing
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.stage import api_client_for, browser_for
 from tests.incidents.support.scope import create_member
@@ -38,7 +39,7 @@ def test_moving_keeps_the_runs_environment_and_approvers(scenario: Scenario, sta
         scope_changes.remove_environment(incident, scenario.environment, by=scenario.rae)
     assert raised.value.code == "unfinished_run"
     rollback = Rollback.objects.get(pk=rollback.pk)
-    rollback = proposals.replan(rollback, *proposals.prepare_replan(rollback, by=scenario.rae))
+    rollback = proposing.replan(rollback, *proposing.prepare_replan(rollback, by=scenario.rae))
     assert (rollback.approval_request.rule, rollback.approval_request.environment) == (rule, scenario.environment)
     assert evaluate_for_run(rollback, "rollback.step").as_plan() == step_policy
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from apps.deployments import archiving
-from apps.deployments import lifecycle as services
-from apps.deployments.archive_guard import ArchivedError
-from apps.incidents import lifecycle as incidents
-from apps.rollbacks import proposals
+from apps.deployments.services import archiving
+from apps.deployments.services import lifecycle as services
+from apps.deployments.services.archive_guard import ArchivedError
+from apps.incidents.lifecycle import operations as incidents
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
@@ -25,11 +25,11 @@ def test_plan_survives_a_rename_and_blocks_archiving_until_it_ends(scenario: Sce
 
 
 def test_plan_made_before_archiving_cannot_be_proposed(scenario: Scenario) -> None:
-    prepared = proposals.prepare(
+    prepared = proposing.prepare(
         scenario.incident, by=scenario.rae, revision=scenario.publish(ONLY_HOSTING), target=scenario.good, inputs={}
     )
     incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
     archiving.archive_environment(scenario.environment, by=SYSTEM)
 
     with pytest.raises(ArchivedError):
-        proposals.propose(*prepared)
+        proposing.propose(*prepared)

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

@@ -18,7 +18,7 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop, step_approvals
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Rollback, Step
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks import lifecycle, publication
+from apps.playbooks.lifecycle import publication, revisions
 from apps.playbooks.models import Revision
 from apps.runbook_import import lifecycle as document_import
 from apps.runbook_import.lifecycle import ChoiceChanges
@@ -43,7 +43,7 @@ def list_warnings(revision):
 
 
 def edit(revision, person):
-    return lifecycle.revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
+    return revisions.revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
 
 
 @pytest.mark.parametrize(

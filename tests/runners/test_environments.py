@@ -6,11 +6,11 @@ import pytest
 from django.urls import reverse
 
 from apps.accounts import dual_control
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments import lifecycle as deployments
+from apps.deployments.services import lifecycle as deployments
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection, Runner, RunnerJob

@@ -11,11 +11,11 @@ import pytest
 from django.utils import timezone
 
 from apps.checks.url_checks import run_check
-from apps.deployments import lifecycle
-from apps.deployments.runner_assignments import find_probe_route
+from apps.deployments.services import lifecycle
+from apps.deployments.services.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
-from apps.health import http, served_version
 from apps.health.models import SampleProblem
+from apps.health.probes import http, served_version
 from apps.health.status import get_health
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections import rechecks

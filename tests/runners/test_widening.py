@@ -8,18 +8,18 @@ from django.db import connection as database
 from django.urls import reverse
 
 from apps.accounts.dual_control import list_pending_changes
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import archiving
-from apps.deployments import lifecycle as deployments
+from apps.deployments.services import archiving
+from apps.deployments.services import lifecycle as deployments
 from apps.providers import migrations
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Runner
+from apps.providers.runner_environments import is_allowed
 from apps.providers.runners import lifecycle
-from apps.providers.runners.environments import is_allowed
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import AttemptContext
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus

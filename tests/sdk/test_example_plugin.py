@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from apps.deployments import lifecycle as deployments
+from apps.deployments.services import lifecycle as deployments
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.releases.targets import hosted_releases

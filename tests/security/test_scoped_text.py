@@ -13,15 +13,15 @@ from apps.accounts.permission_codes import ALL_PERMISSIONS, SEE
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import filter_visible_to
 from apps.communications.approvals.approval_notifications import notify_approvers
-from apps.deployments import lifecycle as services
-from apps.deployments.models import Environment
-from apps.incidents import scope
+from apps.deployments.models.services import Environment
+from apps.deployments.services import lifecycle as services
+from apps.incidents.impact import scope
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.people.messages import REDACTED_TEXT
 from apps.notifications.personal_messages import RecipientChannels, notify_people
-from apps.rollbacks import proposals
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
@@ -70,10 +70,10 @@ def test_no_route_names_a_hidden_service(scenario: Scenario, shop: Environment, 
         )
     run = scenario.run(scenario.approve(propose_in(scenario, shop, ONLY_HOSTING)), until=is_blocked)
     scope.add_environments(run.incident, [hidden], by=SYSTEM)
-    proposal = proposals.prepare(
+    proposal = proposing.prepare(
         run.incident, by=scenario.rae, revision=run.revision, target=scenario.good, inputs={}, environment=hidden
     )
-    notify_approvers(proposals.propose(*proposal).approval_request)
+    notify_approvers(proposing.propose(*proposal).approval_request)
 
     browser, client = sign_in(nell), make_api_client(nell)
     path_ids = {"incident": run.incident_id, "rollback": run.pk, "question": run.approval_request_id, "slug": "shop"}

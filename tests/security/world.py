@@ -28,36 +28,37 @@ from apps.accounts.permission_codes import (
     SEE,
     SEE_INTERNAL,
 )
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.checklists import lifecycle as checklists
 from apps.communications.incidents.routes import create_route
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
-from apps.deployments import lifecycle as deployments
-from apps.deployments.freeze_schedule import ScheduleInput
 from apps.deployments.freezes import lifting
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.schedule_models import Reservation
-from apps.deployments.windows import plan_window
+from apps.deployments.models.freeze_schedule import ScheduleInput
+from apps.deployments.models.scheduling import Reservation
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.scheduling.windows import plan_window
+from apps.deployments.services import lifecycle as deployments
 from apps.detection import pre_approvals
 from apps.detection.models import Alert, AlertRule, IncidentDetection, Watch
 from apps.drills.models import Calendar, Drill
-from apps.incidents import lifecycle as incidents
-from apps.incidents import notes, scope
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.models.incidents import Incident
+from apps.incidents.timeline import notes
 from apps.notifications.models import ChatAccount, Device, Notification
 from apps.paging.lifecycle import PageCause, build_page
 from apps.people.on_call import rotations
 from apps.people.roles import directory_groups
-from apps.playbooks import lifecycle as playbooks
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.models import Playbook, Revision
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.providers.runners.lifecycle import create_runner
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks import proposals
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
+from apps.rollbacks.proposals import proposing
 from apps.runbook_import.lifecycle import create_from_upload
 from apps.status_pages.maintenance.publishing import Announcement, publish
 from apps.status_pages.models import Component, PendingUpdate, Subscription
@@ -179,10 +180,10 @@ def _populate(tenant: Tenant, slug: str) -> None:
     second_draft = playbooks.create_draft(
         tenant.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand") + "\n"
     )
-    proposal_input, plan = proposals.prepare(
+    proposal_input, plan = proposing.prepare(
         incident, by=people["requester"], revision=revision, target=good_deployment, inputs={}
     )
-    rollback = proposals.propose(proposal_input, plan)
+    rollback = proposing.propose(proposal_input, plan)
     rollbacks.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=people["approver"])
     approval_request = _request_kill_switch_lift(tenant)
     tenant.pending_acknowledgements = {
@@ -276,7 +277,7 @@ def _create_rollback_group(tenant: Tenant, incident: Incident, revision: Revisio
         environment.refresh_from_db()
         scope.add_environments(incident, [environment], by=SYSTEM)
         # Not `group_proposals.prepare`: its threads would not see the rows of the test's transaction.
-        prepared = proposals.prepare(
+        prepared = proposing.prepare(
             incident,
             by=tenant.people["requester"],
             revision=revision,

@@ -6,13 +6,13 @@ import re
 
 import pytest
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.chat import live_messages
 from apps.communications.incidents.routes import create_route
-from apps.incidents.corrections import correct as correct_incident
-from apps.incidents.streams import EXTERNAL, get_visible_events
+from apps.incidents.lifecycle.corrections import correct as correct_incident
+from apps.incidents.timeline.streams import EXTERNAL, get_visible_events
 from apps.notifications.outbox import enqueue
 from apps.status_pages.models import Update
 from apps.status_pages.updates.corrections import correct_update

@@ -9,14 +9,14 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person, Role, RoleAssignment
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.expiry import process_deadlines
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.incidents import lifecycle
-from apps.incidents.lifecycle import take_command
-from apps.incidents.models import Incident
+from apps.incidents.lifecycle import operations
+from apps.incidents.lifecycle.operations import take_command
+from apps.incidents.models.incidents import Incident
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates import approval
 from apps.status_pages.updates.lifecycle import post_update
@@ -122,7 +122,7 @@ def test_double_submit_creates_one_approval_request(incident, ian, rule) -> None
 
 def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian, cleo, rule) -> None:
     approval_request = submit_update(incident, ian, next_update_minutes=15)
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     with pytest.raises(ApplicationError, match="The update was not posted"):
         cast_vote(approval_request, cleo)
     approval_request.refresh_from_db()

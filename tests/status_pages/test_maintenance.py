@@ -9,11 +9,11 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.deployments import archiving
-from apps.deployments.windows import plan_window
+from apps.approvals.requests.ballot import Ballot
+from apps.deployments.scheduling.windows import plan_window
+from apps.deployments.services import archiving
 from apps.status_pages import status_labels
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.publishing import Announcement

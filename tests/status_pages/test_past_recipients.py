@@ -19,10 +19,11 @@ from apps.chat import incident_channels, live_messages
 from apps.communications.incidents import incident_notices
 from apps.communications.incidents.routes import create_route, retire_route
 from apps.communications.runs import stopped_runs
-from apps.incidents import corrections, lifecycle, merging, scope, scope_changes
-from apps.incidents.affected import mark_affected
-from apps.incidents.models import Client
-from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.impact import scope, scope_changes
+from apps.incidents.impact.affected import mark_affected
+from apps.incidents.impact.scope_changes import ImpactChange
+from apps.incidents.lifecycle import corrections, merging, operations
+from apps.incidents.models.incidents import Client
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.status_pages.maintenance import lifecycle as maintenance_lifecycle
@@ -177,11 +178,11 @@ def test_recipients_follow_moves_resolutions_and_reopening(ada, rule, incident, 
     for target in (billing, environment):
         scope_changes.move(incident, target, by=ian)
         run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     consume_events()
-    lifecycle.reopen(incident, by=ian, reason="It is back.")
+    operations.reopen(incident, by=ian, reason="It is back.")
     run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN, REINSTATED, "Resolved", "Reopened", "Resolved"]
 
 
@@ -201,7 +202,7 @@ def test_rule_that_stops_matching_learns_nothing_new(add_rule, environment, bill
         scope_changes.remove_environment(incident, billing, by=ian)
     corrections.correct(incident, by=ian, title="canary")
     run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     post_update(incident, by=ian, audience="public", text="canary")
     assert inbox(SUPPORT) == ["Investigating", WITHDRAWN, "Resolved"]
     assert not rule.notifications.filter(text__contains="canary").exists()
@@ -211,7 +212,7 @@ def test_subscriber_does_not_learn_a_title_given_after_the_move(ada, incident, b
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     corrections.correct(incident, by=ian, title="canary")
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     run_tasks()
     assert [email["subject"] for email in list_emails(provider_simulators)[2:]] == [f"Resolved: {incident.title}"]
 
@@ -221,7 +222,7 @@ def test_destination_with_a_rule_for_each_service_stays_affected(rule, add_rule,
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox(SUPPORT) == ["Investigating", "Resolved"]
 
 
@@ -234,14 +235,14 @@ def test_recipients_of_a_duplicate_are_notified_once(ada, rule, incident, billin
     assert inbox()[update_count:] == []
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox()[update_count:] == inbox(SUPPORT)[update_count:] == [WITHDRAWN, "Resolved"]
 
 
 def test_internal_rule_gets_the_resolution_but_a_pager_does_not(add_rule, pager, incident, ian, inbox):
     add_rule(audience="internal")
     publish(incident, ian, "internal")
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox(SUPPORT) == ["Investigating", "Resolved"]
     assert Notification.objects.filter(route__connection=pager).count() == 1
 
@@ -253,7 +254,7 @@ def test_external_status_entry_is_resolved_after_a_move(add_rule, incident, bill
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
     entry_id = rule.notifications.get().external_reference
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     run_tasks()
     assert get_page(provider_simulators)["incidents"][entry_id]["status"] == "resolved"
 
@@ -267,7 +268,7 @@ def test_paused_revoked_and_deleted_recipients_get_nothing(ada, rule, incident, 
     retire_route(rule, by=amy)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == inbox(bo.email) == ["Investigating"]
 
 
@@ -334,11 +335,11 @@ def test_added_environment_is_announced_after_a_lost_signal(incident, chat, bill
 
 
 def test_resolved_incident_reaches_the_new_chat_only_when_reopened(incident, billing, billing_chat, ian):
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
     assert not Notification.objects.filter(connection=billing_chat).exists()
-    lifecycle.reopen(incident, by=ian, reason="It is back.")
+    operations.reopen(incident, by=ian, reason="It is back.")
     assert get_root(billing_chat)
 
 
@@ -377,7 +378,7 @@ def test_unlisted_component_keeps_its_incident(maintenance, incident, api_enviro
     public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
     scope_changes.remove_environment(incident, billing, by=ian)
     assert inbox()[2:] == ["No longer listed as affecting you"]  # the maintenance
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     maintenance_lifecycle.cancel(maintenance, by=ian)
     assert inbox()[3:] == ["Resolved"]
 
@@ -422,7 +423,7 @@ def test_upgrade_sends_nothing_about_an_earlier_move(ada, rule, incident, billin
     NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
     backfill()
     assert inbox() == inbox(SUPPORT) == ["Investigating"]
-    lifecycle.resolve(incident, by=ian)
+    operations.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == ["Investigating", "Resolved"]
     assert rule.notifications.latest("created_at").subject == f"Resolved: {incident.title}"
 

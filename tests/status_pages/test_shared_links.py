@@ -11,7 +11,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents import notes
+from apps.incidents.timeline import notes
 from apps.status_pages.models import Link
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates.lifecycle import post_update

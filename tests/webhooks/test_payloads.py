@@ -6,12 +6,14 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments import events as deployment_events
-from apps.deployments.archiving import archive_environment
-from apps.deployments.renaming import rename_service
+from apps.deployments.services.archiving import archive_environment
+from apps.deployments.services.renaming import rename_service
 from apps.drills import lifecycle as drills
-from apps.incidents import corrections, notes, scope_changes
-from apps.incidents import lifecycle as incidents
-from apps.incidents.merging import merge
+from apps.incidents.impact import scope_changes
+from apps.incidents.lifecycle import corrections
+from apps.incidents.lifecycle import operations as incidents
+from apps.incidents.lifecycle.merging import merge
+from apps.incidents.timeline import notes
 from apps.paging import lifecycle as paging
 from apps.paging.models import Page
 from apps.providers.models import Connection

@@ -8,9 +8,9 @@ from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
 
 from apps.approvals.api.schemas import ApprovalRequestResponse
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.approvals.rules.vocabulary import DECISIONS

@@ -19,10 +19,10 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import can_see
 from apps.approvals import events, permissions
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import self_approval, votes
 from apps.approvals.requests.audit import record_request_event
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import SlotAssignment, list_open_slots

@@ -18,11 +18,11 @@ from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, ApproverSlot, JointApproval, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.audit import record_request_event
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.escalation import create_levels
 from apps.approvals.requests.handlers import (
     Fact,

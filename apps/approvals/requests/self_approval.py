@@ -9,9 +9,9 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions.checks import may
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.acknowledgements import require_from_roles
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close
 from apps.approvals.requests.queries import lock_request

@@ -10,9 +10,9 @@ from django.db import models, transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests.audit import record_request_event
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close, may_review
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.queries import lock_request

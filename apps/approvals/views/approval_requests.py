@@ -20,13 +20,13 @@ from apps.accounts.permissions.visibility import can_see, filter_visible_to
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
-from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.requests import acknowledgements, lifecycle
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import build_section, may_review
 from apps.approvals.requests.queries import keep_one_per_decision, list_recent_votes
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.approvals.views.forms import VoteForm, read_submitted_vote
+from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
 from apps.people.sign_in.allauth_adapter import get_next_url

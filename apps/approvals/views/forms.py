@@ -12,7 +12,7 @@ from django import forms
 from django.core.validators import RegexValidator
 from django.http import QueryDict
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.core.forms import clean_or_raise
 
 

@@ -6,7 +6,7 @@ from uuid import UUID
 from django import template
 
 from apps.checks.probe_interval import describe_intervals
-from apps.health.readings import list_latest_rounds
+from apps.health.samples.readings import list_latest_rounds
 from apps.releases.views.service_page import EnvironmentPanel
 
 register = template.Library()

@@ -16,7 +16,7 @@ from apps.communications.api.schemas import (
     MentionPolicyResponse,
 )
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import Severity
+from apps.incidents.models.incidents import Severity
 from apps.notifications.models import ChatAccount
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection

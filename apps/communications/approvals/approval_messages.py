@@ -16,13 +16,13 @@ from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.slots import format_approvers
 from apps.chat import group_progress
 from apps.communications.approvals.reachability import get_pending_approvers
-from apps.incidents.labels import get_label
+from apps.incidents.page.labels import get_label
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.people.on_call import schedule
-from apps.rollbacks.commits.code_changes import find_fetched_changes
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.commits.code_changes import find_fetched_changes
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.remarks import list_remarks
 from apps.timeline.models import Event
 

@@ -28,7 +28,7 @@ from apps.communications.approvals.reachability import get_pending_approvers, li
 from apps.communications.channels import format_channel_name
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import ENVIRONMENT_CHANGED
-from apps.incidents.terms import is_urgent
+from apps.incidents.lifecycle.terms import is_urgent
 from apps.notifications.events import DEVICE_ADDED
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.personal_messages import RecipientChannels, notify_people

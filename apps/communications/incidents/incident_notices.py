@@ -17,10 +17,11 @@ from django.db.models.functions import Now
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Environment
-from apps.incidents import events, scope
+from apps.deployments.models.services import Environment
+from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.models import Notification
 from apps.status_pages import status_labels

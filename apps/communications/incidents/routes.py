@@ -19,10 +19,10 @@ from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import Service
+from apps.deployments.models.services import Service
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
-from apps.incidents.models import Client
+from apps.incidents.models.incidents import Client
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider

@@ -12,10 +12,10 @@ from apps.accounts.permissions.scopes import Scope
 from apps.chat.incident_channels import request_channel
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents import scope
+from apps.deployments.models.services import EnvironmentConnection
 from apps.incidents.events import ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, MOVED
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.providers.models import Connection
 from apps.status_pages import status_labels

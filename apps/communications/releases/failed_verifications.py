@@ -15,9 +15,9 @@ from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import can_see
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
-from apps.deployments.configuration_models import format_variables
 from apps.deployments.events import DEPLOYMENT_REGISTERED, VERIFICATION_FAILED, VERIFICATION_INCONCLUSIVE
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.configuration import format_variables
+from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
 from apps.detection.failed_verifications import filter_events, find_reported_failure
 from apps.detection.one_click_rollback import may_roll_back

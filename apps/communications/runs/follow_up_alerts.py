@@ -12,7 +12,7 @@ from apps.communications.runs.run_messages import describe_deploy_block
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_run_connections
 from apps.rollbacks import events
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import StageState
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

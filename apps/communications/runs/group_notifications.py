@@ -16,10 +16,10 @@ from apps.communications.runs.run_messages import describe_deploy_block, describ
 from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
-from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups import events
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

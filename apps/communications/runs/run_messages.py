@@ -16,12 +16,12 @@ from apps.health.status import get_health
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition.effects import Operation
 from apps.releases.tracking.live_release import get_active_pin
-from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.effects import get_effects
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome, Effects
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles

@@ -30,8 +30,8 @@ from apps.communications.runs.run_messages import StoppedMessage, build_stopped_
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.incidents.models import Incident
-from apps.incidents.terms import is_urgent
+from apps.incidents.lifecycle.terms import is_urgent
+from apps.incidents.models.incidents import Incident
 from apps.notifications.formats import get_chat_provider, is_email_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import NotificationFields
@@ -44,10 +44,10 @@ from apps.providers.models import Connection
 from apps.rollbacks import events
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import events as group_events
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.approval_rules import list_operator_roles
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.status_pages.models import RouteTiming

@@ -10,7 +10,7 @@ from apps.approvals.views.rule_forms import CheckboxListField
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.name_lists import parse_emails
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models import Client, Severity
+from apps.incidents.models.incidents import Client, Severity
 from apps.notifications.formats import supports_notifications
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers.models import Connection

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 from apps.accounts.models import Organisation
 from apps.demo.history.data import REGIONS, SCENARIO_SERVICE, SERVICES
 from apps.demo.teams import ServiceSpec
-from apps.deployments import lifecycle
-from apps.deployments.models import Environment, Service
-from apps.deployments.monitoring import MonitoringChange
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models.services import Environment, Service
+from apps.deployments.services import lifecycle
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators

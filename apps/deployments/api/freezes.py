@@ -14,12 +14,13 @@ from pydantic import Field
 
 from apps.accounts.permissions.visibility import filter_by_visibility
 from apps.core.clock import database_now
-from apps.deployments import lifecycle, permissions
-from apps.deployments.freeze_models import FreezeQuerySet, FreezeState
-from apps.deployments.freeze_schedule import ScheduleInput
+from apps.deployments import permissions
 from apps.deployments.freezes import lifting
-from apps.deployments.lookup import resolve_scope
-from apps.deployments.models import Freeze
+from apps.deployments.models.freeze_schedule import ScheduleInput
+from apps.deployments.models.freezes import FreezeQuerySet, FreezeState
+from apps.deployments.models.services import Freeze
+from apps.deployments.services import lifecycle
+from apps.deployments.services.lookup import resolve_scope
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -12,12 +12,12 @@ from pydantic import Field
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may_in_any_scope
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
-from apps.deployments import reservations
 from apps.deployments.api.lookup import get_environment_or_404, get_service_url
-from apps.deployments.lookup import resolve_environment, resolve_scope, resolve_service
-from apps.deployments.models import Environment
-from apps.deployments.schedule_models import ReleaseWindow, Reservation
-from apps.deployments.windows import cancel_window, plan_window, summarise_window
+from apps.deployments.models.scheduling import ReleaseWindow, Reservation
+from apps.deployments.models.services import Environment
+from apps.deployments.scheduling import reservations
+from apps.deployments.scheduling.windows import cancel_window, plan_window, summarise_window
+from apps.deployments.services.lookup import resolve_environment, resolve_scope, resolve_service
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -13,10 +13,10 @@ from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments import events, permissions, validation
-from apps.deployments.freeze_schedule import Schedule, ScheduleInput
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, lock_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models import Environment, Freeze, Service
+from apps.deployments.models.freeze_schedule import Schedule, ScheduleInput
+from apps.deployments.models.services import Environment, Freeze, Service
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.isolation.row_security import unrestricted
 

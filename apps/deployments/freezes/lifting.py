@@ -27,10 +27,10 @@ from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
-from apps.deployments.freeze_schedule import Occurrence
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, recompute_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models import Environment, Freeze
+from apps.deployments.models.freeze_schedule import Occurrence
+from apps.deployments.models.services import Environment, Freeze
 from apps.deployments.production.account_usage import list_production_uses, match_production_uses
 from apps.timeline.audit_log import SYSTEM, EventActor, System, record_event
 from apps.timeline.isolation.row_security import unrestricted

@@ -14,7 +14,7 @@ from uuid import UUID
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import ScopedText
 from apps.deployments.freezes.kill_switch import format_scope, lock_organisation
-from apps.deployments.models import Environment, EnvironmentConnection, Freeze, FreezeSwitch
+from apps.deployments.models.services import Environment, EnvironmentConnection, Freeze, FreezeSwitch
 from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.production.account_usage import AccountUse, list_account_uses
 from apps.providers.connections.target_accounts import get_target_accounts

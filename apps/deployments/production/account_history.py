@@ -18,9 +18,9 @@ from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.rules.matching import is_production
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
-from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.history_models import ProductionAccount
-from apps.deployments.models import Environment
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models.history import ProductionAccount
+from apps.deployments.models.services import Environment
 from apps.deployments.production.account_usage import list_account_uses
 from apps.providers.connections.ambient_credentials import list_ambient_credentials
 from apps.providers.connections.target_accounts import get_target_accounts

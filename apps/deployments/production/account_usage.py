@@ -18,10 +18,10 @@ from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import ScopedText
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production
-from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.history_models import ProductionAccount
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.history import ProductionAccount
+from apps.deployments.models.services import Environment, EnvironmentConnection
 from apps.providers.connections.ambient_credentials import list_ambient_credentials
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection

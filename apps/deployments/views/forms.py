@@ -15,10 +15,11 @@ from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
 from apps.core.parsing import ParseError
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, parse_names
-from apps.deployments import lifecycle, service_description
-from apps.deployments.connection_roles import ROLES
-from apps.deployments.models import Environment, Service
-from apps.deployments.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models.services import Environment, Service
+from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.services import description as service_description
+from apps.deployments.services import lifecycle
 from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider

@@ -8,8 +8,7 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
-from apps.deployments.models import Environment
-from apps.deployments.monitoring import (
+from apps.deployments.models.monitoring import (
     MAX_INTERVAL_SECONDS,
     MAX_PATHS,
     MAX_WARM_UP_SECONDS,
@@ -17,6 +16,7 @@ from apps.deployments.monitoring import (
     Monitoring,
     MonitoringChange,
 )
+from apps.deployments.models.services import Environment
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.providers.views.forms import SecretTextarea

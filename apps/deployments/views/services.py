@@ -21,10 +21,10 @@ from apps.accounts.permissions.visibility import filter_by_visibility, get_inter
 from apps.approvals.baseline.review import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
-from apps.deployments.archive_guard import require_active_service
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.deployments.production import account_history, separation
-from apps.deployments.runner_assignments import list_assigned_runners
+from apps.deployments.services.archive_guard import require_active_service
+from apps.deployments.services.runner_assignments import list_assigned_runners
 from apps.deployments.views.forms import EditEnvironmentForm, EditServiceForm, EnvironmentForm, ServiceForm
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.providers.models import Connection

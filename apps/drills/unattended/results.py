@@ -13,22 +13,22 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.detection import pre_approvals
 from apps.drills import events, lifecycle
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import OPEN_STATES, DrillState, transition
 from apps.drills.unattended import notifications, preconditions
-from apps.health import error_rate
-from apps.incidents import environment_status
-from apps.incidents import lifecycle as incidents
+from apps.health.samples import error_rate
+from apps.incidents.impact import environment_status
+from apps.incidents.lifecycle import operations as incidents
 from apps.playbooks.library import get_definition
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.changes import get_changes, summarize
 from apps.rollbacks.interventions.unattended_drills import abandon_stopped_run
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.changes import get_changes, summarize
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE

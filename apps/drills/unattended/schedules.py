@@ -18,8 +18,8 @@ from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.archive_guard import require_active
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
+from apps.deployments.services.archive_guard import require_active
 from apps.detection import pre_approvals
 from apps.detection.models import PreApproval
 from apps.drills.lifecycle import lock_playbook

@@ -19,8 +19,8 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Deployment
-from apps.deployments.verification import VerificationState
+from apps.deployments.models.services import Deployment
+from apps.deployments.models.verification import VerificationState
 from apps.detection import detections, pre_approvals
 from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule, Outcome
@@ -30,10 +30,10 @@ from apps.drills.unattended.schedules import MAX_START_DELAY, get_schedules
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.releases.targets import candidates
 from apps.releases.tracking import host_polling
-from apps.rollbacks import proposals
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE
-from apps.rollbacks.stored_types import Finding
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 
@@ -155,7 +155,7 @@ def _plan_and_run(drill: Drill, target: Deployment) -> None:
     assert schedule is not None
     assert drill.incident is not None
     try:
-        proposal_input, draft = proposals.prepare(
+        proposal_input, draft = proposing.prepare(
             drill.incident,
             by=schedule.owner,
             revision=schedule.pre_approval.revision,
@@ -208,7 +208,7 @@ def _run(drill: Drill, proposal_input: ProposalInput, draft: PlanDraft) -> None:
         return
     try:
         with transaction.atomic():
-            run = proposals.propose(proposal_input, draft)
+            run = proposing.propose(proposal_input, draft)
             pre_approvals.grant_start(run, schedule.pre_approval)
     except ApplicationError as error:
         results.skip(drill, error.message)

@@ -9,13 +9,13 @@ from uuid import UUID
 from ninja import Field, Router
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lookup
-from apps.deployments.models import Environment, Service, ServiceComponent
-from apps.incidents import scope_changes
+from apps.deployments.models.services import Environment, Service, ServiceComponent
+from apps.deployments.services import lookup
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import ImpactLevel, Incident
-from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.impact import scope_changes
+from apps.incidents.impact.scope_changes import ImpactChange
+from apps.incidents.models.incidents import ImpactLevel, Incident
 from apps.web import rest_api
 from apps.web.requests import Request
 

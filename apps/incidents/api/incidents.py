@@ -13,8 +13,7 @@ from ninja import Field, Query, Router, Status
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
-from apps.deployments.models import Service
-from apps.incidents import corrections, lifecycle, reassessments, scope, scope_changes, streams
+from apps.deployments.models.services import Service
 from apps.incidents.api.environments import (
     ComponentImpact,
     Impact,
@@ -31,13 +30,16 @@ from apps.incidents.api.schemas import (
     serialize_summary,
 )
 from apps.incidents.api.terms import resolve_clients
-from apps.incidents.commitments import FollowUp, list_follow_ups
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import Incident, Severity
-from apps.incidents.scope_changes import ImpactChange
+from apps.incidents.follow_ups.commitments import FollowUp, list_follow_ups
+from apps.incidents.impact import reassessments, scope, scope_changes
+from apps.incidents.impact.scope_changes import ImpactChange
+from apps.incidents.lifecycle import corrections, operations
+from apps.incidents.lifecycle.terms import parse_severity_filter
+from apps.incidents.models.incidents import Incident, Severity
 from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
-from apps.incidents.terms import parse_severity_filter
+from apps.incidents.timeline import streams
 from apps.timeline import entries
 from apps.timeline.live import stream
 from apps.timeline.schemas import TimelineEventResponse
@@ -211,7 +213,7 @@ def create_incident(request: Request, body: NewIncident) -> Status[VisibleIncide
         component_impacts=selection.impacts,
         clients=resolve_clients(request, body.clients),
     )
-    incident = lifecycle.declare(
+    incident = operations.declare(
         request.organisation, by=request.actor, service=service, environment=environment, **fields
     )
     return Status(201, reload_and_serialize(request, incident))
@@ -253,7 +255,7 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     body = body or IncidentResolution()
-    lifecycle.resolve(incident, by=request.actor, **body.model_dump())
+    operations.resolve(incident, by=request.actor, **body.model_dump())
     return Status(201, reload_and_serialize(request, incident))
 
 
@@ -263,7 +265,7 @@ def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRis
     """Sets the privacy risk. Open approval requests that now need other approvers are withdrawn; submit them again."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
-    lifecycle.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
+    operations.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
     return Status(201, reload_and_serialize(request, incident))
 
 
@@ -294,7 +296,7 @@ def create_closure(request: Request, id: str, body: IncidentClosure | None = Non
     """Returns 409 `promises_open` with the open follow-ups if there are any and no reason is given."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
-    lifecycle.close(incident, by=request.actor, reason=body.reason if body else "")
+    operations.close(incident, by=request.actor, reason=body.reason if body else "")
     return Status(201, reload_and_serialize(request, incident))
 
 

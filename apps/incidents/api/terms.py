@@ -11,14 +11,15 @@ from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may_in_any_scope
-from apps.incidents import scope, terms
-from apps.incidents.affected import list_component_marks, mark_affected
 from apps.incidents.api.environments import ComponentImpact, EnvironmentImpact, resolve_components, resolve_impacts
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
-from apps.incidents.client_import import CLIENT_IMPORT
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import Client, Incident
-from apps.incidents.scope_changes import set_impacts
+from apps.incidents.impact import scope
+from apps.incidents.impact.affected import list_component_marks, mark_affected
+from apps.incidents.impact.scope_changes import set_impacts
+from apps.incidents.lifecycle import terms
+from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
+from apps.incidents.models.incidents import Client, Incident
 from apps.web import rest_api
 from apps.web.bulk_import import api as import_api
 from apps.web.requests import Request

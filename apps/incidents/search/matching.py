@@ -18,9 +18,9 @@ from apps.accounts.permissions.visibility import (
     filter_visible_to,
     get_internal_visibility,
 )
-from apps.deployments.models import Service
-from apps.incidents.models import AffectedEnvironment, Incident, IncidentQuerySet
-from apps.incidents.search_models import DocumentKind, SearchDocument
+from apps.deployments.models.services import Service
+from apps.incidents.models.incidents import AffectedEnvironment, Incident, IncidentQuerySet
+from apps.incidents.models.search import DocumentKind, SearchDocument
 from apps.web.search.candidates import MAX_INTERSECTED_TERMS, IndexLookup, build_candidate_filter, match_recent
 from apps.web.search.query import SearchQuery
 

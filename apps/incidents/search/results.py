@@ -10,10 +10,10 @@ from django.utils.text import Truncator
 
 from apps.accounts.permissions.actors import Principal
 from apps.core.pickers.normalisation import normalise_name
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
+from apps.incidents.models.search import DocumentKind
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.search import matching
-from apps.incidents.search_models import DocumentKind
 from apps.web.search.query import SearchQuery
 from apps.web.search.registry import ResultKind, SearchResult, search_source
 

@@ -8,7 +8,7 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import get_visibility
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models import IncidentQuerySet, Severity
+from apps.incidents.models.incidents import IncidentQuerySet, Severity
 from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
 from apps.web.pickers.registry import get_picker

@@ -11,8 +11,8 @@ from django.http import QueryDict
 from apps.accounts.models import Organisation, Person
 from apps.core.parsing.form_fields import DurationField
 from apps.deployments.views.forms import NamesField
-from apps.incidents import terms
-from apps.incidents.models import Severity
+from apps.incidents.lifecycle import terms
+from apps.incidents.models.incidents import Severity
 
 DEFINITION_FIELDS = ("name", "meaning", "respond_minutes")
 

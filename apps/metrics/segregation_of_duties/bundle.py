@@ -22,7 +22,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import report
 from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, AuditedChangeResponse, iter_csv_rows
 from apps.metrics.selection import Selection
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.audit import export
 
 MAX_PERIOD = timedelta(days=366)

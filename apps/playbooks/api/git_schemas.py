@@ -17,9 +17,9 @@ from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.git import push, sources
 from apps.playbooks.git.comparison import Comparison, FileStatus
 from apps.playbooks.git.conflicts import ConflictCode
+from apps.playbooks.lifecycle.review import get_open_requests
+from apps.playbooks.lifecycle.states import RevisionState
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.review import get_open_requests
-from apps.playbooks.states import RevisionState
 from apps.web import rest_api
 
 VERSION_DESCRIPTION = "An opaque value that changes with every save. Send it as `base_version`."

@@ -12,12 +12,13 @@ from django.urls import reverse
 from pydantic import Field
 
 from apps.approvals.voters.voters import list_open_slots
-from apps.playbooks import library, upkeep
+from apps.playbooks import library
 from apps.playbooks.file_format import writer
 from apps.playbooks.git import sources
+from apps.playbooks.lifecycle import upkeep
+from apps.playbooks.lifecycle.publication import lint_revision
+from apps.playbooks.lifecycle.review import OpenReview, find_open_review, list_open_reviews
 from apps.playbooks.models import GitSource, Playbook, Revision
-from apps.playbooks.publication import lint_revision
-from apps.playbooks.review import OpenReview, find_open_review, list_open_reviews
 from apps.web import rest_api
 
 DEFINITION_DESCRIPTION = "The parsed playbook, in the format of the playbook JSON Schema. Default values are omitted."

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from markdown_it.tree import SyntaxTreeNode
 
 from apps.playbooks.commands.shell import FENCE_RE, is_command
-from apps.playbooks.markdown import CHECKBOX_RE, parse_markdown
+from apps.playbooks.printing.markdown import CHECKBOX_RE, parse_markdown
 
 # Only this subset is markup, so that `__init__.py`, `*.log` and backslashes in prose are shown as they were typed.
 INLINE_MARKUP_RE = re.compile(

@@ -30,10 +30,10 @@ from apps.playbooks.definition.playbook import (
 )
 from apps.playbooks.definition.vocabulary import Recommendation
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
-from apps.playbooks.markdown import fence_code
 from apps.playbooks.matrix.wording import format_percent_range
 from apps.playbooks.printing.fallbacks import PrintedConnection, dump_connections, format_fallbacks
 from apps.playbooks.printing.manual_instructions import format_manual_instruction
+from apps.playbooks.printing.markdown import fence_code
 
 EVIDENCE_MESSAGE = "Record evidence of the result."
 SOURCE_FENCE_INFO = "yaml playbook"  # marks the embedded YAML for re-import

@@ -15,17 +15,18 @@ from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import format_approvers
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
-from apps.playbooks import library, permissions, upkeep
+from apps.playbooks import library, permissions
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.forms import PublicationForm
 from apps.playbooks.file_format.difference import Difference, diff_playbooks
-from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.review import (
+from apps.playbooks.lifecycle import upkeep
+from apps.playbooks.lifecycle.review import (
     describe_weakening,
     find_reviewed_revision,
     list_open_reviews,
     preview_review,
 )
+from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import presenters, publishing
 from apps.playbooks.views.run_approvers import predict_policies
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from django.utils.text import Truncator
 
-from apps.playbooks import library, review
+from apps.playbooks import library
 from apps.playbooks.file_format.difference import diff_playbooks
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Revision
 
 MAX_SUGGESTED_DESCRIPTION_LENGTH = 300

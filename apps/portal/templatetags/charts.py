@@ -14,7 +14,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import Truncator
 
-from apps.health.readings import Point
+from apps.health.samples.readings import Point
 from apps.portal.templatetags import formatting, times
 from apps.portal.templatetags.chart_frame import (
     TimeAxis,

@@ -14,10 +14,9 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import InvalidInputError
-from apps.providers import events
+from apps.providers import events, runner_environments
 from apps.providers.models import Connection, Runner
-from apps.providers.runners import environments
-from apps.providers.runners.environments import EnvironmentRef, is_allowed, is_covered, resolve_patterns
+from apps.providers.runner_environments import EnvironmentRef, is_allowed, is_covered, resolve_patterns
 from apps.timeline.audit_log import record_event
 
 WIDEN_ACTION = "runner.environments"
@@ -56,7 +55,7 @@ def set_patterns(runner: Runner, patterns: Sequence[str], *, by: Actor) -> None:
     Removals apply at once. Additions may have to wait for a second user's approval.
     """
     old_patterns = runner.environments
-    candidates = environments.list_environments(runner.organisation)
+    candidates = runner_environments.list_environments(runner.organisation)
     added_environments = _list_added_environments(runner, patterns, candidates)
     added_patterns = [pattern for pattern in patterns if not is_covered(pattern, old_patterns)]
 
@@ -98,7 +97,7 @@ def record_new_environments(runner: Runner, previous_ids: Collection[UUID], *, b
     added_ids = set(runner.environment_ids) - set(previous_ids)
     if not added_ids:
         return
-    candidates = environments.list_environments(runner.organisation)
+    candidates = runner_environments.list_environments(runner.organisation)
     names = ", ".join(str(environment) for environment in candidates if environment.id in added_ids)
     record_event(events.RUNNER_CHANGED, runner, by=by, name=runner.name, changes=f"allowed in {names}")
 
@@ -118,7 +117,7 @@ def authorise_assignment(
     matching_patterns = [pattern for pattern in runner.environments if environment.matches(pattern)]
     if not is_allowed(runner, environment):
         if not matching_patterns:
-            raise _build_denial(environments.get_denial(runner, environment), field)
+            raise _build_denial(runner_environments.get_denial(runner, environment), field)
         awaits_approval = False
         if not _is_setup(runner, environment):
             awaits_approval = _request_widening(runner, patterns=[], added_environments=[environment], by=by)
@@ -148,7 +147,7 @@ def _validate_pending_assignment(
     Only an environment that is being created (`is_new`) may, because it cannot be approved before it exists.
     """
     if not is_new:
-        raise _build_denial(environments.get_denial(runner, environment), field)
+        raise _build_denial(runner_environments.get_denial(runner, environment), field)
     # A non-production environment that matches only by name may have taken a name that was meant for production.
     is_whole_service_listed = any(pattern.endswith("*") for pattern in matching_patterns)  # as in "shop/*"
     if environment.is_production or is_whole_service_listed:
@@ -163,7 +162,7 @@ def _validate_pending_assignment(
 
 def authorise_assignments(connection: Connection, *, by: Actor) -> None:
     """Call `authorise_assignment` for each environment that uses the connection."""
-    for environment in environments.list_assignments(connection):
+    for environment in runner_environments.list_assignments(connection):
         authorise_assignment(connection, environment, by=by, field="runner")
 
 
@@ -172,7 +171,7 @@ def list_unapproved_matches(runner: Runner) -> list[EnvironmentRef]:
 
     Environments that are part of the runner's initial setup need none.
     """
-    candidates = environments.list_environments(runner.organisation)
+    candidates = runner_environments.list_environments(runner.organisation)
     return [
         environment
         for environment in resolve_patterns(runner.environments, candidates)
@@ -197,7 +196,7 @@ def _is_setup(runner: Runner, environment: EnvironmentRef) -> bool:
         return True
 
     # Any other environment must be named after its kind, such as "staging", and not use a pattern meant for production.
-    matching_environments = resolve_patterns(patterns, environments.list_environments(runner.organisation))
+    matching_environments = resolve_patterns(patterns, runner_environments.list_environments(runner.organisation))
     patterns_cover_production = any(other.is_production for other in matching_environments)
     return environment.name == environment.kind and not patterns_cover_production
 

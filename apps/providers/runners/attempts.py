@@ -8,7 +8,7 @@ from uuid import UUID
 from django.db.models import Model
 
 from apps.accounts.models import Organisation
-from apps.providers.runners.environments import EnvironmentRef
+from apps.providers.runner_environments import EnvironmentRef
 
 
 @dataclass(frozen=True)

@@ -15,9 +15,9 @@ from django.db.models import Q
 from apps.core.clock import clock_timestamp
 from apps.core.database_errors import log_database_error
 from apps.core.ids import new_id
-from apps.providers import encryption
+from apps.providers import encryption, runner_environments
 from apps.providers.models import Connection, JobState, Runner, RunnerJob, RunnerState
-from apps.providers.runners import attempts, environments, jobs
+from apps.providers.runners import attempts, jobs
 from apps.providers.runners.job_waiter import DATABASE_ERROR_MESSAGE, JobWaiter, borrow_connection
 from apps.providers.runners.wakeups import listener
 from rollback_portal.sdk.runners import (
@@ -166,7 +166,7 @@ class DatabaseChannel:
         if not unchanged_connection.exists():
             return f"The connection “{self._connection}” or its runner changed while the rollback was running."
         if rollback_step := attempts.find_origin(runner.organisation, row.attempt_id):
-            return environments.get_denial(runner, rollback_step.environment)
+            return runner_environments.get_denial(runner, rollback_step.environment)
         # Outside a rollback, the runner must be allowed in every environment that uses the connection.
         return next((denial for denial in self._list_denials(runner) if denial), "")
 
@@ -174,8 +174,8 @@ class DatabaseChannel:
         """Return a denial message for each of the connection's environments, with "" for those that are allowed."""
         if self._connection.pk is None:  # not saved yet
             return []
-        assigned_environments = environments.list_assignments(self._connection)
-        return [environments.get_denial(runner, environment) for environment in assigned_environments]
+        assigned_environments = runner_environments.list_assignments(self._connection)
+        return [runner_environments.get_denial(runner, environment) for environment in assigned_environments]
 
     def _describe_overlapping_job(self, job: Job, now: datetime) -> str:
         """Return a message if an earlier job on this connection may still be running, otherwise "".

@@ -21,8 +21,8 @@ from apps.providers import encryption, events, permissions
 from apps.providers.connections import lifecycle as connection_lifecycle
 from apps.providers.connections import validate
 from apps.providers.models import Runner
+from apps.providers.runner_environments import clean_patterns, list_environments, resolve_patterns
 from apps.providers.runners import allowlist, jobs
-from apps.providers.runners.environments import clean_patterns, list_environments, resolve_patterns
 from apps.timeline.audit_log import SYSTEM, record_event
 
 ENROLMENT_TOKEN_LIFETIME = timedelta(hours=24)

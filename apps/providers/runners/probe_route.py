@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
+from apps.providers.runner_environments import EnvironmentRef, get_denial
 from apps.providers.runners.channel import DatabaseChannel
-from apps.providers.runners.environments import EnvironmentRef, get_denial
 from rollback_portal.runner.network.http_messages import Endpoint, InvalidMessageError
 from rollback_portal.runner.targets import probes
 from rollback_portal.runner.targets.probes import ProbeOutcome

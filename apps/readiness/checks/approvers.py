@@ -23,7 +23,7 @@ from apps.approvals.rules.vocabulary import SEVERITIES
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings
 from apps.communications.approvals.reachability import find_unreachable_approvers
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from apps.rollbacks.advice import dry_run

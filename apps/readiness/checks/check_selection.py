@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.health.definition import build_url
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, HumanStep, Step

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.playbooks.definition.playbook import ActionStep, CheckStep
 from apps.providers import registry
 from apps.providers.connections import checking, credentials
 from apps.providers.connections.findings import parse_findings
 from apps.providers.models import Connection, RunnerState
+from apps.providers.runner_environments import is_allowed
 from apps.providers.runners import access_check
-from apps.providers.runners.environments import is_allowed
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import ReadinessState, classify_failure
 from apps.rollbacks.planning.errors import StepRejectedError

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from django.urls import reverse
 
-from apps.deployments.image_models import ImageReport, ImageState
-from apps.deployments.models import Deployment
+from apps.deployments.models.images import ImageReport, ImageState
+from apps.deployments.models.services import Deployment
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext

@@ -14,9 +14,9 @@ from django.urls import reverse
 
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError
-from apps.deployments.connection_roles import ROLES
 from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
-from apps.deployments.models import Freeze
+from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models.services import Freeze
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers.models import Connection

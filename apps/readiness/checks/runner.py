@@ -11,11 +11,11 @@ from django.urls import reverse
 
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.runner_assignments import find_probe_route
+from apps.deployments.services.runner_assignments import find_probe_route
 from apps.deployments.validation import clean_public_url
 from apps.providers.models import Runner, RunnerState
+from apps.providers.runner_environments import get_denial
 from apps.providers.runners import access_check
-from apps.providers.runners.environments import get_denial
 from apps.readiness.checks.connection_problems import get_credentials_cause, get_runner_cause
 from apps.readiness.checks.connection_states import ConnectionState, list_connection_states
 from apps.readiness.context import CheckContext

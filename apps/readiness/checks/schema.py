@@ -14,7 +14,7 @@ from django.urls import reverse
 from apps.databases.evidence import Gap
 from apps.databases.exemptions import is_recorded_without_database
 from apps.databases.reading import read_now
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState

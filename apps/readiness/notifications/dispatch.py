@@ -24,7 +24,7 @@ from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people

@@ -12,7 +12,7 @@ from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.releases.failed_verifications import list_authors
 from apps.communications.runner_outages import list_administrators
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models.services import Environment, EnvironmentConnection
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.people.on_call import schedule
 from apps.providers.models import Connection

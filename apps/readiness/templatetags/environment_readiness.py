@@ -6,7 +6,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.readiness import current
 
 register = template.Library()

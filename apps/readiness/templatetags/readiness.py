@@ -12,7 +12,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.readiness import current, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckResult, ReadinessState

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ninja import Router
 
-from apps.deployments import archiving
-from apps.deployments.models import Environment, Service
+from apps.deployments.models.services import Environment, Service
+from apps.deployments.services import archiving
 from apps.releases.api.schemas import (
     EnvironmentResponse,
     ServiceResponse,

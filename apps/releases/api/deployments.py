@@ -9,15 +9,16 @@ from pydantic import ConfigDict, Field
 
 from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
-from apps.deployments import lifecycle, permissions
+from apps.deployments import permissions
 from apps.deployments.api.freezes import router as freeze_router
 from apps.deployments.api.monitoring import MonitoringSettingsChange
 from apps.deployments.api.reservations import router as reservation_router
 from apps.deployments.api.separation import router as separation_router
-from apps.deployments.lookup import resolve_deployment_id, resolve_environment, resolve_scope, resolve_service
-from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.runner_assignments import list_assigned_runners
-from apps.deployments.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.models.services import Deployment, Environment, Service
+from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.services import lifecycle
+from apps.deployments.services.lookup import resolve_deployment_id, resolve_environment, resolve_scope, resolve_service
+from apps.deployments.services.runner_assignments import list_assigned_runners
 from apps.providers.models import Connection
 from apps.releases.api.archiving import router as archive_router
 from apps.releases.api.lookup import prefetch_service_details

@@ -7,7 +7,7 @@ from django.db.models import F, OuterRef, Prefetch, Q, QuerySet
 from django.db.models.functions import JSONObject
 
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models import (
+from apps.deployments.models.services import (
     Dependency,
     Environment,
     EnvironmentConnection,

@@ -12,7 +12,7 @@ from pydantic import Field
 from apps.accounts.permissions.visibility import get_visibility
 from apps.deployments import permissions
 from apps.deployments.api.lookup import get_service_url
-from apps.deployments.models import Service
+from apps.deployments.models.services import Service
 from apps.releases.api.schemas import LiveRelease, RolledBackElsewhere
 from apps.releases.matrix import CellState, MatrixCell, MatrixColumn, MatrixRow, build_matrix
 from apps.web import rest_api

@@ -8,8 +8,9 @@ from ninja import Router
 from pydantic import Field
 
 from apps.accounts.permissions.visibility import get_visibility
-from apps.deployments import permissions, service_description
-from apps.deployments.models import Service
+from apps.deployments import permissions
+from apps.deployments.models.services import Service
+from apps.deployments.services import description as service_description
 from apps.releases.api.lookup import prefetch_service_details
 from apps.releases.api.matrix import router as matrix_router
 from apps.releases.api.schemas import (

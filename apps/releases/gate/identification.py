@@ -9,7 +9,7 @@ from django.db.models import Q
 
 from apps.accounts.permissions.scopes import Scope
 from apps.accounts.permissions.visibility import Visibility
-from apps.deployments.models import Deployment, Environment, Release
+from apps.deployments.models.services import Deployment, Environment, Release
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName
 from apps.releases.identity.release_identity import ReleaseIdentity

@@ -15,8 +15,8 @@ from uuid import UUID
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import Visibility
 from apps.deployments import events
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.verification import VerificationState
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models.verification import VerificationState
 from apps.releases.gate import lookup
 from apps.releases.gate.identification import is_visible
 from apps.releases.identity.release_identity import ReleaseIdentity

@@ -27,9 +27,9 @@ from apps.approvals.states import ApprovalState
 from apps.approvals.voters.slot_matching import require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
-from apps.deployments.archive_guard import require_active
-from apps.deployments.event_names import get_environment_names
-from apps.deployments.models import Environment, Pin
+from apps.deployments.models.services import Environment, Pin
+from apps.deployments.services.archive_guard import require_active
+from apps.deployments.services.event_names import get_environment_names
 from apps.releases.gate import lookup
 from apps.releases.identity import resolving
 from apps.releases.identity.names import parse_name

@@ -27,12 +27,12 @@ from apps.accounts.permissions.scopes import Scope
 from apps.accounts.permissions.visibility import Visibility
 from apps.core.database_functions import database_function
 from apps.deployments import events
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.history import LivePeriod
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
 from apps.health.models import ReleaseObservation
-from apps.incidents.release_evidence import get_causes, list_impacts
+from apps.incidents.causes.release_evidence import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
 from apps.releases.tracking.host import UNFIT_KEY
 from apps.releases.verdicts import build_has_verdict_filter

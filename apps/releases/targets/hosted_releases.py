@@ -14,9 +14,9 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events, permissions
-from apps.deployments.event_names import get_deployment_names
-from apps.deployments.locks import lock_environment
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.services.locks import lock_environment
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report

@@ -11,12 +11,12 @@ from uuid import UUID
 from django.conf import settings
 
 from apps.core.clock import database_now
-from apps.deployments.image_models import ImageState, RegistryImage
-from apps.deployments.models import Environment
+from apps.deployments.models.images import ImageState, RegistryImage
+from apps.deployments.models.services import Environment
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider, list_providers
-from apps.providers.runners.environments import get_denial
+from apps.providers.runner_environments import get_denial
 from apps.releases.tracking.host import get_hosting_connection
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.api_client import AccessDeniedError

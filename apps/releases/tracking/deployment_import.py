@@ -22,9 +22,9 @@ from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
 from apps.core.pickers.form_fields import PickerField
 from apps.deployments import permissions, validation
-from apps.deployments.archive_guard import format_archived_reason
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import list_spellings
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models.versions import list_spellings
+from apps.deployments.services.archive_guard import format_archived_reason
 from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.tracking.registration import register_deployment
 from apps.web.bulk_import.columns import Column

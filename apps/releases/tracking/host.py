@@ -15,7 +15,7 @@ from functools import cache
 
 from django.utils import timezone
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider

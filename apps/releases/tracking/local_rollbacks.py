@@ -11,9 +11,9 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.deployments import events
-from apps.deployments.event_names import get_deployment_names
-from apps.deployments.live_sources import SOURCE_HOST
-from apps.deployments.models import Deployment, Environment, Pin
+from apps.deployments.models.live_sources import SOURCE_HOST
+from apps.deployments.models.services import Deployment, Environment, Pin
+from apps.deployments.services.event_names import get_deployment_names
 from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_release import get_active_pin, mark_rolled_back

@@ -8,7 +8,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.states import ApprovalState
 from apps.deployments import events
-from apps.deployments.models import Deployment, Pin
+from apps.deployments.models.services import Deployment, Pin
 from apps.releases.identity.names import ReleaseName, add_digest, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import names_same_commit, resolve

@@ -14,12 +14,12 @@ from django.utils import timezone
 from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
-from apps.deployments.archive_guard import require_locked_active
-from apps.deployments.event_names import get_deployment_names
-from apps.deployments.live_sources import SOURCE_REGISTRATION
-from apps.deployments.locks import lock_environment
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import list_spellings
+from apps.deployments.models.live_sources import SOURCE_REGISTRATION
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models.versions import list_spellings
+from apps.deployments.services.archive_guard import require_locked_active
+from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.services.locks import lock_environment
 from apps.releases.identity import matching
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.names import parse_name

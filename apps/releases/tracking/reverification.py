@@ -7,11 +7,11 @@ from django.db import transaction
 from apps.accounts.permissions.actors import Actor
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
-from apps.deployments.archive_guard import require_locked_active
-from apps.deployments.event_names import get_deployment_names
-from apps.deployments.locks import lock_environment
-from apps.deployments.models import Deployment
-from apps.deployments.verification import VerificationState
+from apps.deployments.models.services import Deployment
+from apps.deployments.models.verification import VerificationState
+from apps.deployments.services.archive_guard import require_locked_active
+from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.services.locks import lock_environment
 from apps.releases.tracking.live_release import request_verification
 from apps.timeline.audit_log import record_event
 

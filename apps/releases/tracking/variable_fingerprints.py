@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 from itertools import pairwise
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.providers.connections import credentials
 from apps.providers.registry import get_provider
 from apps.releases.tracking import variable_snapshots

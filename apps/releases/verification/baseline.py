@@ -13,13 +13,14 @@ from itertools import dropwhile
 
 from django.db.models import QuerySet
 
-from apps.deployments.history_models import LivePeriod
-from apps.deployments.models import Deployment, Environment
-from apps.deployments.verification import VerificationState
-from apps.health import rounds, statistics
+from apps.deployments.models.history import LivePeriod
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models.verification import VerificationState
+from apps.health import statistics
 from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.series import count_errors, group_by_series
-from apps.health.source_changes import find_last_change
+from apps.health.samples import rounds
+from apps.health.samples.series import count_errors, group_by_series
+from apps.health.samples.source_changes import find_last_change
 from apps.health.statistics import compute_known_median
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.targets.eligibility import get_eligibility

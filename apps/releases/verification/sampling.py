@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
 
-from apps.deployments.models import Deployment, Environment
-from apps.health import rounds, served_version
+from apps.deployments.models.services import Deployment, Environment
 from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
 from apps.health.models import (
@@ -18,8 +17,10 @@ from apps.health.models import (
     SampleProblem,
     VerificationSample,
 )
-from apps.health.probing import PathResult, PathTotals, probe_paths, total_by_path
-from apps.health.responses import Responder
+from apps.health.probes import served_version
+from apps.health.probes.probing import PathResult, PathTotals, probe_paths, total_by_path
+from apps.health.probes.responses import Responder
+from apps.health.samples import rounds
 from apps.health.window import MINUTE, Window
 from apps.providers.runners.probe_route import ProbeRoute
 from apps.releases.identity.resolving import is_reported_version

@@ -14,12 +14,12 @@ from django.utils.dateparse import parse_datetime
 from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility
 from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
-from apps.deployments.models import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
+from apps.deployments.models.scheduling import ReleaseWindow, Reservation
+from apps.deployments.models.services import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
 from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
-from apps.deployments.reservations import get_active_reservations
-from apps.deployments.runner_assignments import find_unmonitored_url
-from apps.deployments.schedule_models import ReleaseWindow, Reservation
-from apps.incidents.suspects import describe_changes
+from apps.deployments.scheduling.reservations import get_active_reservations
+from apps.deployments.services.runner_assignments import find_unmonitored_url
+from apps.incidents.causes.suspects import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_for_proposal

@@ -10,7 +10,7 @@ from django.views.decorators.http import require_GET
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import get_internal_visibility, get_visibility, parse_visibility_key
 from apps.deployments import permissions
-from apps.deployments.models import Service
+from apps.deployments.models.services import Service
 from apps.releases.matrix import build_matrix
 from apps.releases.views.service_page import build_environment_panels
 from apps.timeline.live import stream

@@ -13,10 +13,11 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.list_pages import search_queryset
-from apps.deployments import archiving, permissions, service_description
-from apps.deployments.archive_guard import require_active
-from apps.deployments.lookup import resolve_deployment_id
-from apps.deployments.models import Deployment, Environment, Service
+from apps.deployments import permissions
+from apps.deployments.models.services import Deployment, Environment, Service
+from apps.deployments.services import archiving, description
+from apps.deployments.services.archive_guard import require_active
+from apps.deployments.services.lookup import resolve_deployment_id
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.deployments.views.reservation_forms import get_default_reservation_end
 from apps.deployments.views.services import render_form
@@ -87,8 +88,8 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
         "cursor": cursor,
         "matrix": build_matrix(service, visibility, release_visibility),
         "service": service,
-        "components": service_description.list_components(service),
-        "dependencies": service_description.list_dependencies(service, request.person),
+        "components": description.list_components(service),
+        "dependencies": description.list_dependencies(service, request.person),
         "dependents": archiving.get_dependents(service, request.person),
         "panels": panels,
         "shows_releases": any(panel.shows_releases for panel in panels),

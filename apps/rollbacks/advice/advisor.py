@@ -14,10 +14,10 @@ from apps.approvals.requests.lifecycle import get_role_names
 from apps.approvals.rules.evaluation import PolicyDecision
 from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.rules.vocabulary import DATA_LOSS
-from apps.deployments.connection_roles import ROLES
-from apps.deployments.models import Deployment
-from apps.health.readings import exceeds_threshold, get_readings
-from apps.incidents.models import Incident
+from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models.services import Deployment
+from apps.health.samples.readings import exceeds_threshold, get_readings
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue

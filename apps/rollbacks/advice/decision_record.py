@@ -6,7 +6,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.matrix.matrix import Symptoms
 from apps.rollbacks import events
 from apps.rollbacks.advice.advisor import IncidentAdvice

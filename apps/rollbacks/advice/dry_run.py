@@ -19,11 +19,11 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import describe_requirement
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.ids import new_id
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.pickers import PRODUCTION_FIRST, build_environment_picker
-from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
@@ -38,7 +38,8 @@ from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
 from apps.rollbacks.planning.builder import ProposalInput
 from apps.rollbacks.planning.effect_types import Effects
@@ -46,7 +47,6 @@ from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
-from apps.rollbacks.stored_types import Finding
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8

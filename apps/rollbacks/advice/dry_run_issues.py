@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from apps.accounts.models import Person
-from apps.deployments.models import Environment, Freeze
+from apps.deployments.models.services import Environment, Freeze
 from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
 from apps.providers import permissions as provider_permissions
@@ -16,13 +16,13 @@ from apps.providers.models import Connection
 from apps.releases.targets import candidates
 from apps.releases.tracking.host import fetch_host_report
 from apps.rollbacks.advice.step_predictions import StepPrediction
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning import runner_availability
 from apps.rollbacks.planning.approval_rules import get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions
 from apps.rollbacks.planning.remarks import is_remark
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.results import ErrorCategory
 
 CODE_BY_ERROR_CATEGORY = {

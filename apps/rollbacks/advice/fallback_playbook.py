@@ -15,7 +15,7 @@ from apps.playbooks.library import get_available, get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks.advice.reproposal import format_input
 from apps.rollbacks.causes import is_fixable
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState

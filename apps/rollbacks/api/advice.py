@@ -8,10 +8,10 @@ from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
-from apps.incidents import scope
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.api.matrix import TriageAnswers
 from apps.rollbacks.advice import decision_record
 from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers

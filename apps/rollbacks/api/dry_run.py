@@ -7,9 +7,9 @@ from typing import Annotated, Any
 from ninja import Field, Query, Router
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lookup
+from apps.deployments.services import lookup
 from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES, Definition
 from apps.playbooks.definition.vocabulary import InputKind

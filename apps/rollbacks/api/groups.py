@@ -11,16 +11,16 @@ from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions.checks import may_in_any_scope
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import NotFoundError
-from apps.deployments import lookup
+from apps.deployments.services import lookup
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import commands
 from apps.rollbacks.api.rollbacks import NewVote, RollbackAction, require_published_revision
 from apps.rollbacks.api.schemas.groups import RollbackGroupResponse, RollbackGroupSummaryResponse
 from apps.rollbacks.groups import proposals
-from apps.rollbacks.groups.models import RollbackGroup
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.web import rest_api
 from apps.web.requests import Request

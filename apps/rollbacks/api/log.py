@@ -13,10 +13,10 @@ from pydantic import Field
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, parse_visibility_key
 from apps.approvals.models import Vote
-from apps.incidents.labels import get_label
-from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
+from apps.incidents.page.labels import get_label
+from apps.rollbacks.models.runs import Plan, Rollback, RollbackQuerySet
+from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.web.rest_api import ResponseSchema, csv_response
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers.connections.credentials import CredentialsWithheldError
 from apps.rollbacks.engine.decisions import AskOperator, Decision, Fail, Send, Undo, Verify, VerifyUndo

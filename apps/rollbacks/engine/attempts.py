@@ -28,7 +28,7 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import LeaseLostError
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.optimistic_writes import MAX_WRITE_DELAY_SECONDS
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import (
     PlannedStep,
     build_attempt_context,

@@ -15,7 +15,7 @@ from apps.core.task_isolation import process_each
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import Attempt, Rollback, RollbackQuerySet
+from apps.rollbacks.models.runs import Attempt, Rollback, RollbackQuerySet
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
 from apps.rollbacks.transitions import record_run_event

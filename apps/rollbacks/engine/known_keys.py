@@ -14,7 +14,7 @@ from django.db import connection
 from django.utils.crypto import salted_hmac
 
 from apps.providers.connections import credentials
-from apps.rollbacks.models import KnownKeys
+from apps.rollbacks.models.runs import KnownKeys
 
 
 class KeyMismatchError(Exception):

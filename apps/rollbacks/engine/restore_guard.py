@@ -18,10 +18,10 @@ from django.db.models import Exists, OuterRef, QuerySet
 
 from apps.accounts.models import Organisation
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.models import Freeze
+from apps.deployments.models.services import Freeze
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import DatabaseIdentity, Rollback
+from apps.rollbacks.models.runs import DatabaseIdentity, Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.audit_log import SYSTEM

@@ -20,12 +20,13 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks import events, paused_runs, wake
-from apps.rollbacks.commits.builds import get_build_details
-from apps.rollbacks.effects import get_planned_effects
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lifecycle import lock_requested_step
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.outcomes.commits.builds import get_build_details
+from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.outcomes.step_outcomes import format_ranges, summarise_outcomes
 from apps.rollbacks.planning.approval_rules import get_approval_kind
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.formatting import (
@@ -38,7 +39,6 @@ from apps.rollbacks.planning.formatting import (
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.title import format_step_request_title
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
-from apps.rollbacks.step_outcomes import format_ranges, summarise_outcomes
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit.batch import update

@@ -20,14 +20,14 @@ from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.rollbacks import environment_queue, events, lifecycle, paused_runs, recovery, step_requests
 from apps.rollbacks.engine import admission
 from apps.rollbacks.groups import events as group_events
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback, Step
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event, transition_group, transition_run

@@ -8,7 +8,7 @@ from apps.accounts.permissions.actors import Actor
 from apps.accounts.permissions.visibility import can_see
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.rollbacks.groups.status import SETTLED_STATES, GroupStatus
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.permissions import may_operate, may_propose
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 

@@ -17,13 +17,13 @@ from django.utils import timezone
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.outcomes.step_outcomes import format_steps
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.planning.formatting import get_executor_name
 from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.steps import format_with_versions, list_readings
 from apps.rollbacks.states import StepState
-from apps.rollbacks.step_outcomes import format_steps
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check

@@ -16,10 +16,11 @@ from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.outcomes.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
+from apps.rollbacks.outcomes.step_outcomes import format_steps
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
@@ -27,7 +28,6 @@ from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.steps import format_with_versions
 from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepState
-from apps.rollbacks.step_outcomes import format_steps
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 

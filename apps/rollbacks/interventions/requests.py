@@ -23,7 +23,7 @@ from apps.rollbacks import causes, events, paused_runs, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
 from apps.rollbacks.interventions.results import RequestDetails, require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
-from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import (
     build_requests_for_terms,
     evaluate_for_run,

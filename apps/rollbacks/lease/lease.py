@@ -27,7 +27,7 @@ from django.db.models.functions import Now
 
 from apps.core.clock import clock_timestamp, frozen_at
 from apps.core.database_errors import log_database_error
-from apps.rollbacks.models import Rollback, Worker
+from apps.rollbacks.models.runs import Rollback, Worker
 from apps.rollbacks.states import ACTIVE_STATES
 from apps.timeline.audit.batch import atomic_batch
 

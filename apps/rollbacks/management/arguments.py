@@ -9,7 +9,7 @@ from django.core.management.base import CommandError, CommandParser
 
 from apps.accounts.models import Person
 from apps.deployments.freezes.lifecycle import FREEZE_TARGETS
-from apps.deployments.models import Environment, Service
+from apps.deployments.models.services import Environment, Service
 
 
 @dataclass(frozen=True)

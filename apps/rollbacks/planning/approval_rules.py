@@ -31,9 +31,9 @@ from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMP
 from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.deployments.production.account_usage import list_reached_environments
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.approval_rule import (
     build_playbook_rule,
     build_rule,
@@ -43,7 +43,8 @@ from apps.playbooks.definition.approval_rule import (
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition, GateStep, Step
 from apps.playbooks.library import get_definition
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
     build_condition_facts,
@@ -60,7 +61,6 @@ from apps.rollbacks.planning.production_reach import (
     would_change,
 )
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.stored_types import Finding
 from apps.timeline.audit_log import SYSTEM
 
 DUE_MINUTES = 5

@@ -17,7 +17,7 @@ from apps.playbooks.definition.placeholders import substitute
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.rollbacks.models import Attempt, Rollback
+from apps.rollbacks.models.runs import Attempt, Rollback
 from apps.rollbacks.planning.plan_types import StepKind, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
 from apps.rollbacks.states import NO_EFFECT_STATES

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.connection_roles import ROLES
-from apps.deployments.models import Deployment
-from apps.incidents.models import Incident
+from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models.services import Deployment
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in

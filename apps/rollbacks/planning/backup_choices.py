@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.providers import registry
 from apps.providers.connections import credentials

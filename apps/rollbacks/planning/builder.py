@@ -14,9 +14,9 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
 from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
-from apps.deployments.models import Deployment, Environment
-from apps.incidents import affected
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Deployment, Environment
+from apps.incidents.impact import affected
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
 from apps.playbooks.definition.effects import EffectKind, may_revert_code, predict_kinds
 from apps.playbooks.definition.playbook import Definition
@@ -24,6 +24,7 @@ from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
 from apps.releases.tracking.variable_snapshots import diff_snapshots
 from apps.releases.verdicts import get_verdict
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges
 from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
@@ -53,7 +54,6 @@ from apps.rollbacks.planning.schema_compatibility import (
 )
 from apps.rollbacks.planning.steps import plan_stages, render_loss
 from apps.rollbacks.planning.target_check import is_configuration_only
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 

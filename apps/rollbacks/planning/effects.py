@@ -11,8 +11,8 @@ from datetime import datetime, tzinfo
 from django.template.defaultfilters import pluralize
 
 from apps.approvals.rules.slots import join_names
-from apps.deployments.models import Environment
-from apps.deployments.versions import SHORT_COMMIT_LENGTH
+from apps.deployments.models.services import Environment
+from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
 from apps.playbooks.definition.effects import (
     Operation,
     StepTraits,

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.health.metrics import ERROR_RATE_CHECK, METRIC_ROLES
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Check, CheckStep, Definition, HumanStep, Stage, Step

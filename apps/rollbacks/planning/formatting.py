@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 
 from apps.approvals.rules.slots import format_approvers
-from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
 from apps.playbooks.definition.effects import DATA_ROLES
 from apps.playbooks.printing.elements import instructions_to_text
 from apps.providers import registry

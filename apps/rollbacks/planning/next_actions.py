@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from django.utils.text import capfirst, get_text_list
 
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.plan_types import NextActionSpec, StepSpec
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 
 NEXT_ACTION_FINDING_CODE = "next_action"

@@ -10,11 +10,12 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import Environment
-from apps.incidents import scope
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import scope
 from apps.playbooks.definition.effects import may_revert_code
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Step
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
 from apps.rollbacks.planning.builder import (
@@ -43,7 +44,6 @@ from apps.rollbacks.planning.schema_compatibility import (
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import list_target_warnings, require_available_target
 from apps.rollbacks.planning.unattended_steps import DrillSteps
-from apps.rollbacks.stored_types import Finding
 
 
 class PlanProblem(NamedTuple):

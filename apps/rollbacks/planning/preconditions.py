@@ -16,14 +16,14 @@ from django.db import connections
 
 from apps.checks.url_checks import run_check
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec
 from apps.rollbacks.planning.read_policy import ReadPolicy
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES

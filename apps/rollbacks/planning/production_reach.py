@@ -8,8 +8,8 @@ from apps.accounts.permissions.visibility import NO_VISIBILITY
 from apps.approvals.rules.matching import ChangeTarget, EnvironmentScope, is_production
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import ApplicationError
-from apps.deployments.connection_roles import NOTIFICATION_ROLES, ROLES
-from apps.deployments.models import Environment
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, ROLES
+from apps.deployments.models.services import Environment
 from apps.deployments.production.account_usage import (
     AccountUse,
     get_roles_reaching_production,

@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from django.db import connections
 
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.next_actions import serialize_consequences
 from apps.rollbacks.planning.plan_types import PreviewSpec, StepSpec
 from apps.rollbacks.planning.time_limits import add_rollout_time
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.playbooks.definition.playbook import ActionStep, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers import registry

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.lifecycle import Fact
 from apps.releases.targets.eligibility import TargetStatus
-from apps.rollbacks.models import Plan, Rollback
+from apps.rollbacks.models.runs import Plan, Rollback
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
 REMARK_CODES = (

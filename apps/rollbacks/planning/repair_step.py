@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from apps.core.exceptions import InvalidInputError
 from apps.databases.sources import get_database_key
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.placeholders import escape_braces
 from apps.playbooks.definition.playbook import ActionStep, Definition, Step

@@ -14,7 +14,7 @@ from apps.people.users.duplicate_accounts import get_cached_duplicates
 from apps.providers import events
 from apps.providers.connections.credentials import get_withheld_reason
 from apps.providers.models import Connection
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.timeline.models import Event
 

@@ -7,8 +7,8 @@ from datetime import UTC
 
 from apps.approvals.rules.slots import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
-from apps.rollbacks.stored_types import Finding
 from rollback_portal.sdk.shared.catalogue.changes import Severity
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from apps.accounts.permissions.visibility import Visibility
 from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
-from apps.deployments.models import FreezeSwitch
-from apps.rollbacks.models import Rollback, Step
+from apps.deployments.models.services import FreezeSwitch
+from apps.rollbacks.models.runs import Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 
 

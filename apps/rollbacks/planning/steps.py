@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.connection_roles import READ_ONLY_ROLES
-from apps.deployments.models import Environment
+from apps.deployments.models.connection_roles import READ_ONLY_ROLES
+from apps.deployments.models.services import Environment
 from apps.deployments.validation import PUBLIC_PORTS
 from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS
 from apps.playbooks.definition.effects import RELEASING_ROLES

@@ -9,9 +9,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.configuration_models import format_variables
-from apps.deployments.image_models import ImageState
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models.configuration import format_variables
+from apps.deployments.models.images import ImageState
+from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.permissions import get_release_visibility
 from apps.releases.targets import candidates
 from apps.releases.targets.eligibility import VERDICT_STATUSES, get_eligibility
@@ -20,8 +20,8 @@ from apps.releases.tracking.configuration import compare_deployments
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_status import get_live_status
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
+from apps.rollbacks.models.stored_types import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
-from apps.rollbacks.stored_types import Finding
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 TARGET_FINDING_PREFIX = "target_"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models import Environment
+from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models.services import Environment
 from apps.playbooks.definition.playbook import ActionStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers import registry

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby
 
-from apps.rollbacks.models import Attempt
+from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.outcomes.step_outcomes import format_ranges
 from apps.rollbacks.states import AttemptState
-from apps.rollbacks.step_outcomes import format_ranges
 
 # The mark and the outcome for each state. Only an attempt that took effect is marked as passed.
 OUTCOMES: dict[str, tuple[str, str]] = {

@@ -12,11 +12,12 @@ from django.db.models import F, Window
 from django.db.models.functions import RowNumber
 from django.urls import reverse
 
-from apps.deployments.models import Environment
+from apps.deployments.models.services import Environment
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.changes import Outcome, get_step_change, has_run, is_marked_done
-from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
+from apps.rollbacks.models.runs import Attempt, LogLine, Rollback, Step
+from apps.rollbacks.outcomes.changes import Outcome, get_step_change, has_run, is_marked_done
+from apps.rollbacks.outcomes.step_outcomes import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import describe_step, format_step_approvers, get_executor_name
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
@@ -30,7 +31,6 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
-from apps.rollbacks.step_outcomes import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.verification import hold_time, row_counts
 
 MAX_LOG_LINES = 40

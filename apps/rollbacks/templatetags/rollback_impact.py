@@ -7,9 +7,9 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
-from apps.deployments.models import Service
-from apps.rollbacks.commits.code_changes import get_code_changes
+from apps.deployments.models.services import Service
 from apps.rollbacks.dependents import Dependent, list_dependents
+from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
 
 register = template.Library()
 register.filter("code_changes", get_code_changes)

@@ -23,11 +23,11 @@ from apps.core.task_isolation import process_each
 from apps.playbooks.library import get_definition
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
-from apps.rollbacks.models import FollowUpStage, Rollback
+from apps.rollbacks.models.runs import FollowUpStage, Rollback
+from apps.rollbacks.models.stored_types import StoredCheckStatus
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState
-from apps.rollbacks.stored_types import StoredCheckStatus
 from apps.rollbacks.transitions import record_run_event, transition_stage
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at

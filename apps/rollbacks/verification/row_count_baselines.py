@@ -20,7 +20,7 @@ from django.db import connection, transaction
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models.services import EnvironmentConnection
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import Check, CheckStep
 from apps.playbooks.library import list_published
@@ -28,9 +28,9 @@ from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
-from apps.rollbacks.models import Rollback, RowCount
+from apps.rollbacks.models.runs import Rollback, RowCount
+from apps.rollbacks.models.stored_types import ReleaseBaseline
 from apps.rollbacks.planning.approved_plan import PlannedStep, hash_request
-from apps.rollbacks.stored_types import ReleaseBaseline
 from rollback_portal.sdk.capabilities.backups import SupportsHistoricalCounts
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Provider

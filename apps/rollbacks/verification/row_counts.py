@@ -19,8 +19,8 @@ from apps.providers.connections.credentials import DecryptionError, EncryptionKe
 from apps.rollbacks import events
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.stored_types import StepBaseline, StoredComparison
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models.stored_types import StepBaseline, StoredComparison
 from apps.rollbacks.transitions import record_run_event
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.audit.batch import update

@@ -14,8 +14,8 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
 from apps.core.forms import clean_or_raise
-from apps.deployments.models import Environment
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Environment
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.playbooks.library import get_decision_matrix

@@ -16,9 +16,9 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES, Definition
 from apps.playbooks.library import find_latest_draft, get_definition
+from apps.playbooks.lifecycle.publication import lint_revision
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.publication import lint_revision
 from apps.playbooks.views.editing import build_header_context
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.views.environment_selection import select_environment

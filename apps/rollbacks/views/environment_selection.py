@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
-from apps.deployments.models import Environment
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.rollbacks.views.proposal_form import SelectionForm
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404

@@ -8,9 +8,9 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments import lifecycle
 from apps.deployments.freezes.forms import FreezeScheduleForm
-from apps.deployments.models import Environment, Freeze, Service
+from apps.deployments.models.services import Environment, Freeze, Service
+from apps.deployments.services import lifecycle
 from apps.providers.views.forms import call_with_form_errors
 from apps.web.pickers.registry import get_picker
 

@@ -20,20 +20,16 @@ from apps.approvals.requests.lifecycle import Fact, get_facts
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.core.local_times import show_dst_notes
-from apps.deployments import lifecycle, permissions
-from apps.deployments.freeze_models import FreezeState
-from apps.deployments.freeze_schedule import Occurrence
+from apps.deployments import permissions
 from apps.deployments.freezes import lifting
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.models import Freeze, Pin
+from apps.deployments.models.freeze_schedule import Occurrence
+from apps.deployments.models.freezes import FreezeState
+from apps.deployments.models.services import Freeze, Pin
+from apps.deployments.services import lifecycle
 from apps.playbooks.permissions import may_read
-from apps.rollbacks.blocked_runs import (
-    BlockedRun,
-    filter_blocked_by,
-    list_freezable_runs,
-    list_resuming_runs,
-)
+from apps.rollbacks.freezes.blocked_runs import BlockedRun, filter_blocked_by, list_freezable_runs, list_resuming_runs
 from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_history

@@ -21,8 +21,8 @@ from apps.accounts.permissions.visibility import filter_by_visibility, get_inter
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.views.approval_requests import PendingApprovals, load_pending_approvals
 from apps.core.list_pages import ListPage
-from apps.incidents.labels import IncidentLabel, get_label
-from apps.rollbacks.models import Rollback
+from apps.incidents.page.labels import IncidentLabel, get_label
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.views.forms import FilterForm

@@ -12,7 +12,7 @@ from django.views.decorators.http import require_GET
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may_in_any_scope
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
-from apps.incidents import streams
+from apps.incidents.timeline import streams
 from apps.rollbacks.api.log import (
     build_log_csv_response,
     get_log_queryset,
@@ -21,7 +21,7 @@ from apps.rollbacks.api.log import (
     summarise_effects,
 )
 from apps.rollbacks.engine.worker import count_live_workers
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.steps import load_logs
 from apps.rollbacks.progress.timeline import list_run_entries

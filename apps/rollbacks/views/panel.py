@@ -19,26 +19,26 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import get_visibility
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.views.forms import read_submitted_vote
-from apps.deployments.live_sources import list_crashing_processes
-from apps.health.readings import Readings, get_readings
+from apps.deployments.models.live_sources import list_crashing_processes
+from apps.health.samples.readings import Readings, get_readings
+from apps.incidents.impact.recovery import get_recovery
+from apps.incidents.impact.scope import focus_on
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
-from apps.incidents.recovery import get_recovery
-from apps.incidents.scope import focus_on
 from apps.people.sign_in.allauth_adapter import get_next_url
 from apps.playbooks.definition.effects import EffectKind
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
-from apps.rollbacks.step_outcomes import summarise_outcomes
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_run
 from apps.rollbacks.views.viewer_context import (

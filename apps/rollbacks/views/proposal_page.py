@@ -13,27 +13,27 @@ from django.utils import timezone
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
 from apps.core.forms import clean_or_raise
-from apps.deployments import reservations
-from apps.deployments.lookup import resolve_deployment_id
-from apps.deployments.models import Environment
+from apps.deployments.models.scheduling import Reservation
+from apps.deployments.models.services import Environment
 from apps.deployments.permissions import get_release_visibility
-from apps.deployments.schedule_models import Reservation
-from apps.deployments.windows import find_window
+from apps.deployments.scheduling import reservations
+from apps.deployments.scheduling.windows import find_window
+from apps.deployments.services.lookup import resolve_deployment_id
 from apps.health.status import get_health
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import get_recovery_deadline
-from apps.playbooks import upkeep
 from apps.playbooks.definition.effects import EffectKind, Operation, may_revert_code, predict_operations
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.file_format.inputs import mark_required_inputs
+from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
 from apps.releases.targets import candidates
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.targets.identifiers import list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning import backup_choices, repair_step
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,

@@ -13,14 +13,15 @@ from django.shortcuts import redirect
 from apps.approvals.requests.lifecycle import hash_content
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.forms import clean_or_raise
-from apps.deployments.models import Environment
-from apps.incidents import notes, scope
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_declare, may_lead
-from apps.rollbacks import declaration
+from apps.incidents.timeline import notes
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.declaration import ConcurrentDeclarationError, SourceAlert
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.proposals import declaration
+from apps.rollbacks.proposals.declaration import ConcurrentDeclarationError, SourceAlert
 from apps.rollbacks.states import FINAL_STATES
 from apps.web import double_submit
 from apps.web.requests import Request

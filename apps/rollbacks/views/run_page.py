@@ -12,28 +12,29 @@ from django.utils import timezone
 
 from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.approvals.states import ApprovalState
+from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
-from apps.deployments.models import Freeze, Pin
-from apps.deployments.windows import find_window
-from apps.health.readings import Readings, exceeds_threshold
-from apps.incidents.labels import get_label
+from apps.deployments.models.services import Freeze, Pin
+from apps.deployments.scheduling.windows import find_window
+from apps.health.samples.readings import Readings, exceeds_threshold
+from apps.incidents.impact.recovery import get_recovery
+from apps.incidents.impact.scope import focus_on
+from apps.incidents.page.labels import get_label
 from apps.incidents.page.situation import get_recovery_deadline
-from apps.incidents.recovery import get_recovery
-from apps.incidents.scope import focus_on
-from apps.incidents.streams import get_audience_visibility
+from apps.incidents.timeline.streams import get_audience_visibility
 from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
-from apps.rollbacks.changes import get_changes
-from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.outcomes.changes import get_changes
+from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
+from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
@@ -63,7 +64,6 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
-from apps.rollbacks.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.live import stream
 from apps.timeline.models import Event

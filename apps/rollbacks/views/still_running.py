@@ -13,15 +13,15 @@ from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
-from apps.deployments.models import Deployment, Environment
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Deployment, Environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident
 from apps.releases import still_running
 from apps.releases.still_running import RollbackOrigin
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404

@@ -23,11 +23,11 @@ from apps.rollbacks import paused_runs, permissions
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
-from apps.rollbacks.step_outcomes import OutcomeSummary
 from apps.rollbacks.views.run_page import with_page_relations
 from apps.web.requests import Request
 

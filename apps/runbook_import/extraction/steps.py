@@ -17,7 +17,7 @@ from apps.playbooks.commands.risk import Assessment, assess
 from apps.playbooks.commands.script import NO_SURROUNDINGS, NearbyStep, Script, Surroundings
 from apps.playbooks.commands.shell import is_command
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
-from apps.playbooks.markdown import CHECKBOX_RE
+from apps.playbooks.printing.markdown import CHECKBOX_RE
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from apps.runbook_import.outline.choices import DESTRUCTIVE, MANUAL_CHOICE, RESTORES

@@ -12,7 +12,7 @@ from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions.checks import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.schedule_models import ReleaseWindow
+from apps.deployments.models.scheduling import ReleaseWindow
 from apps.status_pages.api.schemas import MaintenanceResponse, PendingMaintenanceResponse
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import build_component_prefetch

@@ -14,7 +14,7 @@ from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages.api.schemas import (
     IncidentSubscriptionResponse,

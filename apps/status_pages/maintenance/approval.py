@@ -16,7 +16,7 @@ from apps.approvals.requests.lifecycle import Fact
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.schedule_models import ReleaseWindow
+from apps.deployments.models.scheduling import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages.maintenance.publishing import Announcement, publish, save_revision
 from apps.status_pages.models import Component, Maintenance, PendingMaintenance

@@ -18,7 +18,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.locks import advisory_lock
-from apps.deployments.schedule_models import ReleaseWindow
+from apps.deployments.models.scheduling import ReleaseWindow
 from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.maintenance import approval

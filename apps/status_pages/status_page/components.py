@@ -15,9 +15,9 @@ from itertools import chain
 from uuid import UUID
 
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents import scope
-from apps.incidents.environment_status import OPERATIONAL, get_statuses_by_incident
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.impact.environment_status import OPERATIONAL, get_statuses_by_incident
+from apps.incidents.models.incidents import Incident
 from apps.status_pages.models import Component, Maintenance
 from apps.status_pages.updates.incident_status import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents

@@ -24,13 +24,13 @@ from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import filter_visible_to
 from apps.approvals.rules.slots import join_names
 from apps.core.exceptions import NotFoundError
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Environment
-from apps.incidents import impact_history, scope
-from apps.incidents.affected import format_component
-from apps.incidents.impact_history import ImpactPeriod
-from apps.incidents.models import AffectedEnvironment, Incident, IncidentImpact
-from apps.incidents.open_periods import get_open_periods
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import impact_history, scope
+from apps.incidents.impact.affected import format_component
+from apps.incidents.impact.impact_history import ImpactPeriod
+from apps.incidents.impact.open_periods import get_open_periods
+from apps.incidents.models.incidents import AffectedEnvironment, Incident, IncidentImpact
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection

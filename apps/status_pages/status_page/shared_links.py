@@ -18,9 +18,9 @@ from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.visibility import get_internal_visibility
 from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.incidents import scope
 from apps.incidents.duplicates import list_duplicates
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.status_pages import events, status_labels
 from apps.status_pages.models import Link
 from apps.status_pages.permissions import may_post_update

@@ -11,11 +11,11 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.deployments.environment_kinds import non_production_filter
-from apps.deployments.models import Environment
-from apps.incidents.models import Incident, IncidentQuerySet
+from apps.deployments.models.environment_kinds import non_production_filter
+from apps.deployments.models.services import Environment
+from apps.incidents.models.incidents import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
-from apps.incidents.streams import get_audience_visibility
+from apps.incidents.timeline.streams import get_audience_visibility
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component
 from apps.status_pages.status_page import live

@@ -18,9 +18,9 @@ from django.contrib.postgres.aggregates import ArrayAgg
 from django.db.models import Exists, F, OuterRef, Q
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.incidents import impact_history
-from apps.incidents.models import Incident
-from apps.incidents.open_periods import get_open_periods
+from apps.incidents.impact import impact_history
+from apps.incidents.impact.open_periods import get_open_periods
+from apps.incidents.models.incidents import Incident
 from apps.status_pages import status_labels
 from apps.status_pages.models import DailyCheckSummary, PublicUpdateWaiver, Update
 from apps.status_pages.status_page.components import HISTORY_DAYS, ComponentStatus

@@ -17,10 +17,10 @@ from django.urls import reverse
 
 from apps.accounts.permissions.visibility import can_see
 from apps.core.clock import database_now
-from apps.deployments.models import Environment
-from apps.incidents import scope
+from apps.deployments.models.services import Environment
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import is_email_provider
 from apps.notifications.models import Notification

@@ -22,7 +22,7 @@ from apps.accounts.permissions.checks import may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection

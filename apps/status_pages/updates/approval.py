@@ -28,9 +28,9 @@ from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models import Environment
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update

@@ -10,13 +10,13 @@ from django.db.models import Q
 
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.incidents import scope
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.effects import EffectKind, Operation
-from apps.rollbacks.data_loss import get_loss_window_start, list_loss_statuses
-from apps.rollbacks.effects import get_effects, get_planned_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
+from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.effects import format_moment
 from apps.rollbacks.planning.formatting import list_step_losses

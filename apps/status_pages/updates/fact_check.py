@@ -10,15 +10,15 @@ from datetime import datetime, timedelta
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.health.readings import exceeds_threshold, get_readings
-from apps.incidents import scope
+from apps.health.samples.readings import exceeds_threshold, get_readings
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import format_error_rate
 from apps.incidents.states import IncidentState
-from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.incident_progress import forecast_recovery
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.progress.incident_progress import forecast_recovery
 from apps.timeline.models import Visibility
 
 NO_DATA_LOSS_RE = re.compile(

@@ -11,7 +11,7 @@ from django.utils.datastructures import MultiValueDict
 
 from apps.accounts.models import Person
 from apps.core.exceptions import PermissionResult
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
 from apps.incidents.views.forms import NoteForm

@@ -13,12 +13,13 @@ from datetime import datetime, timedelta
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.deployments.models import Deployment
-from apps.incidents import affected, events, impact_history
+from apps.deployments.models.services import Deployment
+from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.environment_status import OPERATIONAL, RECOVERING, EnvironmentStatus, list_statuses
-from apps.incidents.impact_history import ImpactPeriod
-from apps.incidents.models import Incident
+from apps.incidents.impact import affected, impact_history
+from apps.incidents.impact.environment_status import OPERATIONAL, RECOVERING, EnvironmentStatus, list_statuses
+from apps.incidents.impact.impact_history import ImpactPeriod
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress.chart import ChartData, build_chart

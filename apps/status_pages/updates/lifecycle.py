@@ -17,7 +17,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments import validation
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.status_pages import events

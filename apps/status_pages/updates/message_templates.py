@@ -11,11 +11,11 @@ from django.utils import timezone
 from django.utils.text import Truncator
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.health.readings import get_readings
+from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
+from apps.health.samples.readings import get_readings
 from apps.health.status import format_percent
-from apps.incidents import affected, scope
-from apps.incidents.models import Incident
+from apps.incidents.impact import affected, scope
+from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import rank_suspects
 from apps.playbooks.definition.effects import EffectKind, predict_kinds
 from apps.playbooks.definition.guidance import Message
@@ -26,8 +26,8 @@ from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
 from apps.releases.targets.candidates import find_rollback_target
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.status_pages.updates import data_loss
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.status_pages.updates.run_status import with_plans

@@ -15,14 +15,14 @@ from typing import NamedTuple
 from django.db.models import Q
 
 from apps.accounts.permissions.visibility import filter_by_visibility
-from apps.deployments.environment_kinds import non_production_filter
+from apps.deployments.models.environment_kinds import non_production_filter
 from apps.incidents import events as incident_events
-from apps.incidents import scope
 from apps.incidents.duplicates import get_with_duplicates
-from apps.incidents.models import Incident
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.rollbacks import events as run_events
 from apps.rollbacks.groups import events as group_events
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
 from apps.status_pages.updates.run_status import get_noun, with_plans

@@ -10,8 +10,8 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from apps.accounts.permissions.actors import Principal
 from apps.core.exceptions import ApplicationError
-from apps.incidents import scope
-from apps.incidents.models import Incident, Severity
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident, Severity
 from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.models import Component, PublicUpdateWaiver, StatusPage, Update

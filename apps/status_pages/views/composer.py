@@ -11,7 +11,7 @@ from django.views.decorators.http import require_POST
 
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.views.lookup import get_internal_incident
 from apps.incidents.views.notes import submit_note
 from apps.status_pages.updates.forms import AUDIENCES, ComposerForm

@@ -16,7 +16,7 @@ from apps.accounts.permissions.visibility import filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
-from apps.deployments.schedule_models import ReleaseWindow
+from apps.deployments.models.scheduling import ReleaseWindow
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component, Maintenance, StatusPage

@@ -13,8 +13,8 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.incidents.models import Incident
-from apps.incidents.streams import anonymous_item_stream
+from apps.incidents.models.incidents import Incident
+from apps.incidents.timeline.streams import anonymous_item_stream
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live, shared_links

@@ -9,7 +9,7 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permissions.visibility import get_visibility
 from apps.core.list_pages import search_queryset
-from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
+from apps.incidents.timeline.streams import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
 from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, get_incidents
 from apps.status_pages.subscribers.email_texts import get_subscription_url

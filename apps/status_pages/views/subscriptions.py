@@ -12,7 +12,7 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.accounts.authentication import rate_limits
 from apps.accounts.models import Organisation
 from apps.core.exceptions import ApplicationError, NotFoundError
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.status_pages.models import Component, Link, Subscription
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import subscriptions

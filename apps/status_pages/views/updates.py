@@ -13,9 +13,9 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm, capture_form_errors
-from apps.incidents.models import Incident
+from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import can_see_internal
-from apps.incidents.streams import EXTERNAL, build_access_check, get_member_audience
+from apps.incidents.timeline.streams import EXTERNAL, build_access_check, get_member_audience
 from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident, render_incident_page
 from apps.status_pages.models import PendingUpdate
 from apps.status_pages.permissions import may_post_update

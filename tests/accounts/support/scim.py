@@ -3,8 +3,8 @@
 from django.test import Client
 
 from apps.accounts.models import Person, Role
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.people.roles import directory_groups
 from apps.people.scim import tokens

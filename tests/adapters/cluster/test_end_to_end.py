@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from apps.deployments import lifecycle
+from apps.deployments.services import lifecycle
 from apps.playbooks.shipped import PLAYBOOKS_DIR
 from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host_polling

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import lifecycle as rollbacks
 from rollback_portal.adapters.kubernetes.helm import rollback as helm_rollback

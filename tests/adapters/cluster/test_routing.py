@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apps.deployments import lifecycle as deployment_lifecycle
+from apps.deployments.services import lifecycle as deployment_lifecycle
 from apps.providers.connections import lifecycle
 from apps.providers.models import RunnerJob
 from apps.releases.targets import hosted_releases

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 
 
 def approve(approval_request: ApprovalRequest, person: Person) -> None:

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from apps.checks import probe
 from apps.core.clock import database_now
-from apps.deployments.models import Environment
-from apps.health import http
+from apps.deployments.models.services import Environment
 from apps.health.models import ProbeRound
+from apps.health.probes import http
 
 
 def probe_environment(environment: Environment) -> ProbeRound | None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle
+from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.detection import pre_approvals, user_reports, watch_polling
 from apps.detection.models import Watch

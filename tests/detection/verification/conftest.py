@@ -10,9 +10,9 @@ import pytest
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
-from apps.deployments.live_sources import SOURCE_HOST
-from apps.deployments.locks import lock_environment
-from apps.health import http
+from apps.deployments.models.live_sources import SOURCE_HOST
+from apps.deployments.services.locks import lock_environment
+from apps.health.probes import http
 from apps.releases.tracking.live_release import set_live
 from apps.releases.verification import polling, sampling
 from apps.timeline.models import Event

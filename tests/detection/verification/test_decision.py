@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from apps.health.models import SampleProblem, VerificationSample
-from apps.health.series import count_errors
+from apps.health.samples.series import count_errors
 from apps.health.window import Window
 from apps.releases.verification.decision import Evidence, decide, decide_after_replacement, is_awaiting_data
 

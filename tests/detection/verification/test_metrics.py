@@ -8,7 +8,7 @@ from django.utils import timezone
 from django.utils.html import escape
 
 from apps.core.clock import frozen_at
-from apps.deployments import lifecycle
+from apps.deployments.services import lifecycle
 from apps.health import metrics
 from apps.health.models import VerificationSample
 from apps.providers import registry

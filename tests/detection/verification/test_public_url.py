@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import frozen_at
-from apps.deployments import lifecycle
-from apps.deployments.monitoring import MonitoringChange
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.services import lifecycle
 from apps.health.models import VerificationSample
 from apps.notifications.models import Notification
 from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES

@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person
-from apps.deployments import lifecycle as deployments
+from apps.deployments.services import lifecycle as deployments
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD

@@ -6,7 +6,8 @@ import pytest
 from django.contrib.sessions.models import Session
 from playwright.sync_api import expect
 
-from apps.playbooks import library, review
+from apps.playbooks import library
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Playbook
 from tests.approvals.baseline import approve_configuration
 from tests.playbooks.conftest import browser_for

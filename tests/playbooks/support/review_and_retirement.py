@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as approval_requests
-from apps.playbooks import review
+from apps.approvals.requests.ballot import Ballot
+from apps.playbooks.lifecycle import review
 
 
 def cast_review_vote(draft: Any, by: Person, decision: str, note: str = "") -> None:

@@ -12,9 +12,9 @@ from django.db import connection as database
 
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.getting_started.discovery import discover_resources
 from apps.providers import registry

@@ -8,7 +8,7 @@ from django.test import Client
 from django.utils import timezone
 from prometheus_client.parser import text_string_to_metric_families
 
-from apps.deployments import archiving, renaming
+from apps.deployments.services import archiving, renaming
 from apps.readiness import checking
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory, TokenFactory

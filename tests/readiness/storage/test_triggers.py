@@ -10,11 +10,11 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.permissions.visibility import FULL_VISIBILITY
 from apps.core.periodic_tasks import list_periodic_tasks
-from apps.deployments import archiving, renaming
 from apps.deployments.freezes.lifecycle import freeze
-from apps.deployments.lifecycle import change_environment
-from apps.deployments.models import Environment
-from apps.playbooks import lifecycle as playbooks
+from apps.deployments.models.services import Environment
+from apps.deployments.services import archiving, renaming
+from apps.deployments.services.lifecycle import change_environment
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Runner
 from apps.providers.runners import exchange, outages

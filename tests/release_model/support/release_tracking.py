@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from apps.health import http
+from apps.health.probes import http
 from rollback_portal.sdk.http_client import Response
 from tests.release_model.clock import Clock, install_clock
 from tests.release_model.hosts.base import Host, HostContext

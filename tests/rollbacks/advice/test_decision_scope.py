@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.health.readings import Readings
+from apps.health.samples.readings import Readings
 from apps.playbooks.definition.guidance import DecisionRule
 from apps.playbooks.definition.vocabulary import Symptom
 from apps.playbooks.file_format.difference import diff_playbooks

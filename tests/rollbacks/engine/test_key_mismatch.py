@@ -12,7 +12,7 @@ from apps.portal.monitoring import doctor
 from apps.providers.connections import credentials
 from apps.rollbacks.engine import known_keys, shared_settings, worker
 from apps.rollbacks.engine.known_keys import KeyMismatchError
-from apps.rollbacks.models import KnownKeys
+from apps.rollbacks.models.runs import KnownKeys
 
 pytestmark = pytest.mark.django_db
 OLD_KEY, NEW_KEY, FOREIGN_KEY = (Fernet.generate_key().decode() for _ in range(3))

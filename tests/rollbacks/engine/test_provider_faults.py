@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.rollbacks import lifecycle

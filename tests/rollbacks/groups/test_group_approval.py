@@ -4,21 +4,21 @@ from datetime import timedelta
 
 import pytest
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.break_glass.bypass import may_bypass_approval
 from apps.approvals.models import Vote
 from apps.approvals.requests import lifecycle as approvals
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.vote_withdrawal import get_own_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents import scope
+from apps.incidents.impact import scope
 from apps.people.roles.changes import create_role, set_grant
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands
-from apps.rollbacks import proposals as run_proposals
 from apps.rollbacks.groups import coordinator, proposals
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.proposals import proposing as run_proposals
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.racing import collect_error_codes, race_pool

@@ -18,7 +18,7 @@ from apps.chat.models import LiveMessageKind
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models.services import Environment, EnvironmentConnection
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE, SUCCESS_RATE, TIME_TO_DECISION, TIME_TO_ROLLBACK
 from apps.metrics.segregation_of_duties import report

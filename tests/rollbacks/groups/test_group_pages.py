@@ -11,14 +11,14 @@ import pytest
 from django.urls import reverse
 from django.utils.html import escape
 
-from apps.deployments import lifecycle as deployments
-from apps.incidents import scope
+from apps.deployments.services import lifecycle as deployments
+from apps.incidents.impact import scope
 from apps.people.roles.changes import create_role, set_grant
-from apps.playbooks import lifecycle as playbooks
+from apps.playbooks.lifecycle import revisions as playbooks
 from apps.releases.targets import identifiers
 from apps.releases.tracking import host, host_polling
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.rollbacks.models.groups import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory

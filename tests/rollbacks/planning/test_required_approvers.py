@@ -8,20 +8,21 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.demo.team_rules import TEAM_RULES
-from apps.deployments.models import EnvironmentConnection
-from apps.incidents import lifecycle as incidents
+from apps.deployments.models.services import EnvironmentConnection
+from apps.incidents.lifecycle import operations as incidents
 from apps.playbooks.file_format.writer import to_yaml
-from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning import approval_rules
+from apps.rollbacks.proposals import proposing
 from apps.runbook_import.importer import import_document
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
@@ -167,23 +168,23 @@ def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenar
     )
     with raises_code("decided"):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=greta)
-    proposal_input, draft = proposals.prepare_replan(rollback, by=derrimut.rae)
-    replanned = proposals.replan(rollback, proposal_input, draft)
+    proposal_input, draft = proposing.prepare_replan(rollback, by=derrimut.rae)
+    replanned = proposing.replan(rollback, proposal_input, draft)
     assert replanned.plan_hash != rollback.plan_hash
     assert [approver_slot.roles for approver_slot in replanned.approval_request.slots.all()] == [["founder"], ["cto"]]
 
 
 def test_rule_change_during_planning_rejects_proposal(derrimut: Scenario) -> None:
     revision = derrimut.publish(DERRIMUT_PLAYBOOK)
-    proposal_input, draft = proposals.prepare(
+    proposal_input, draft = proposing.prepare(
         derrimut.incident, by=derrimut.rae, revision=revision, target=derrimut.good, inputs={}
     )
     rule = create_rule(derrimut.organisation, by=SYSTEM, rule_input={"name": "Two", "all_of": ["founder", "cto"]})
     with pytest.raises(questions.StaleRequestError, match="approval rule changed"):
-        proposals.propose(proposal_input, draft)
+        proposing.propose(proposal_input, draft)
     assert not Rollback.objects.exists()
     retire_rule(rule, by=SYSTEM)
-    assert proposals.propose(proposal_input, draft).state == "awaiting_approval"
+    assert proposing.propose(proposal_input, draft).state == "awaiting_approval"
 
 
 def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenario, greta: Person) -> None:

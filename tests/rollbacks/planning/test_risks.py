@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from django.db import DatabaseError, transaction
 
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import lifecycle
-from apps.rollbacks.data_loss import alias_lost_data
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.data_loss import alias_lost_data
 from apps.rollbacks.planning.plan_types import parse_plan
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

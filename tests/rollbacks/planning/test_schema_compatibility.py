@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import EnvironmentConnection
-from apps.rollbacks import lifecycle, proposals
+from apps.deployments.models.services import EnvironmentConnection
+from apps.rollbacks import lifecycle
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -20,6 +20,7 @@ from apps.rollbacks.planning.schema_compatibility import (
     assess_targets,
     find_database_steps,
 )
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -166,8 +167,8 @@ def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) 
     create_rule(scenario.organisation, by=SYSTEM, rule_input=no_approval_rule)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The other way")
     scenario.run(rollback)
-    prepared = proposals.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
-    self_started = proposals.propose(*prepared)
+    prepared = proposing.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
+    self_started = proposing.propose(*prepared)
     with pytest.raises(InvalidInputError, match="Accept this data loss first"):
         lifecycle.vote_on_run(
             self_started, Ballot("approve", self_started.plan_hash, confirm="portal"), by=scenario.rae

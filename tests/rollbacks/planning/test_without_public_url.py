@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments import lifecycle
-from apps.rollbacks.models import Rollback
+from apps.deployments.services import lifecycle
+from apps.rollbacks.models.runs import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

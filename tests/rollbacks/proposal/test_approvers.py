@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from apps.accounts.models import Role, Substitute
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import ApprovalRequest, Rule
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.rollbacks.lifecycle import vote_on_run
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration

@@ -12,12 +12,12 @@ import pytest
 from django.db import connections
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from tests.rollbacks.conftest import Scenario
 
 ROUNDS = 8

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from apps.providers.connections.credentials import read_credentials
-from apps.rollbacks.changes import Outcome
 from apps.rollbacks.engine import worker
+from apps.rollbacks.outcomes.changes import Outcome
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario

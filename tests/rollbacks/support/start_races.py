@@ -12,12 +12,12 @@ import pytest
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.ballot import Ballot
 from apps.approvals.models import Vote
 from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle
-from apps.rollbacks.models import Plan, Rollback
+from apps.rollbacks.models.runs import Plan, Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.racing import RaceOutcome, RacePool, race_pool

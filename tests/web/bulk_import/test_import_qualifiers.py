@@ -9,7 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from apps.accounts.models import Holiday, Organisation, Person
-from apps.incidents.client_import import CLIENT_IMPORT
+from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
 from apps.people.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.people.users.people_import import PEOPLE_IMPORTER
 from apps.portal.templatetags.formatting import visible

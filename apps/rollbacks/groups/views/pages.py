@@ -14,16 +14,16 @@ from apps.accounts.authentication.reauthentication import pop_pending_form
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions.checks import may
 from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.approvals.ballot import Ballot
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.views.forms import read_submitted_vote
 from apps.core.exceptions import NotFoundError
-from apps.incidents import streams
+from apps.incidents.timeline import streams
 from apps.people.sign_in.allauth_adapter import get_next_url
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
 from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
 from apps.rollbacks.groups.views.viewer_context import build_viewer_context
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.views.panel import PanelOptions, get_return_url, read_submitted_ballot
 from apps.timeline.live import stream
 from apps.web.requests import Request

@@ -13,15 +13,15 @@ from apps.accounts.permissions.scopes import get_scope
 from apps.accounts.permissions.visibility import Visibility
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
-from apps.deployments.live_sources import SOURCE_REGISTRATION
+from apps.deployments.models.live_sources import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
-from apps.rollbacks.changes import has_run
-from apps.rollbacks.effects import get_planned_effects
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
-from apps.rollbacks.models import FollowUpStage, Rollback, Step
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import FollowUpStage, Rollback, Step
+from apps.rollbacks.outcomes.changes import has_run
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.planning.shared_freezes import FrozenStep, list_frozen_steps

@@ -17,16 +17,14 @@ from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions.checks import may, may_in_any_scope
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
-from apps.incidents import scope
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.environment_status import list_statuses
-from apps.incidents.models import Incident
-from apps.incidents.scope import MAX_ENVIRONMENTS
+from apps.incidents.impact import scope
+from apps.incidents.impact.environment_status import list_statuses
+from apps.incidents.impact.scope import MAX_ENVIRONMENTS
+from apps.incidents.models.incidents import Incident
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
-from apps.rollbacks.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.groups import proposals
-from apps.rollbacks.groups.models import RollbackGroup
 from apps.rollbacks.groups.views.pages import get_progress_or_404
 from apps.rollbacks.groups.views.proposal_form import (
     AddEnvironmentForm,
@@ -38,9 +36,11 @@ from apps.rollbacks.groups.views.proposal_form import (
     parse_rows,
 )
 from apps.rollbacks.groups.views.viewer_context import list_remaining
+from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.presenters import collect
+from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import build_summary_context

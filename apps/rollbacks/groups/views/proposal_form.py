@@ -15,12 +15,12 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments.models import Environment
-from apps.incidents import scope
-from apps.incidents.models import Incident
+from apps.deployments.models.services import Environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
 from apps.rollbacks.groups.proposals import MAX_MEMBERS, MemberRequest
 from apps.rollbacks.groups.views.member_form import MemberForm
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.states import FINAL_STATES

@@ -14,13 +14,13 @@ from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.states import ApprovalState
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
 from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.models import Freeze
-from apps.incidents.labels import get_label
-from apps.incidents.streams import get_audience_visibility
-from apps.rollbacks.data_loss import LossStatus, list_loss_statuses
+from apps.deployments.models.services import Freeze
+from apps.incidents.page.labels import get_label
+from apps.incidents.timeline.streams import get_audience_visibility
 from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.outcomes.data_loss import LossStatus, list_loss_statuses
 from apps.rollbacks.presenters import PlanReview, collect
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.states import RollbackState

@@ -19,7 +19,6 @@ from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposal, has_reached_target
-from apps.rollbacks.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
@@ -27,6 +26,7 @@ from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.interventions.options import list_options
+from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.presenters import collect

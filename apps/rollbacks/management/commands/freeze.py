@@ -4,14 +4,15 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from apps.deployments import lifecycle, validation
-from apps.deployments.freeze_schedule import REPEAT_INTERVALS, ScheduleInput
+from apps.deployments import validation
 from apps.deployments.freezes.forms import FreezeScheduleForm
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifecycle import clean_schedule, freeze_all
 from apps.deployments.freezes.shared_accounts import attach_shared_connections
+from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, ScheduleInput
+from apps.deployments.services import lifecycle
 from apps.people.management.errors import as_command_error
-from apps.rollbacks.blocked_runs import filter_blocked_by, list_freezable_runs
+from apps.rollbacks.freezes.blocked_runs import filter_blocked_by, list_freezable_runs
 from apps.rollbacks.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
 

@@ -9,13 +9,13 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
-from apps.deployments import lifecycle
-from apps.deployments.freeze_models import FreezeState
 from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifting import cancel, format_extent, lift_as_operator, select_occurrence
-from apps.deployments.models import Freeze
+from apps.deployments.models.freezes import FreezeState
+from apps.deployments.models.services import Freeze
+from apps.deployments.services import lifecycle
 from apps.people.management.errors import as_command_error
-from apps.rollbacks.blocked_runs import describe_lift_effects
+from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
 from apps.rollbacks.management.arguments import (
     add_freeze_arguments,
     get_person_by_email,

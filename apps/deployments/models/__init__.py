@@ -1,0 +1,1 @@
+"""Models for services, environments, releases, deployments and freezes, and the values that they store."""

@@ -1,0 +1,1 @@
+"""The scheduled use of an environment: reservations, release windows and maintenance."""

@@ -1,0 +1,1 @@
+"""Creates, changes, finds and archives services and their environments."""

@@ -1,0 +1,22 @@
+"""The details with which audit events name an environment or a deployment."""
+
+from typing import TypedDict
+
+from apps.deployments.models.services import Deployment, Environment
+
+
+class EnvironmentNames(TypedDict):
+    environment: str
+    service: str
+
+
+class DeploymentNames(EnvironmentNames):
+    version: str
+
+
+def get_environment_names(environment: Environment) -> EnvironmentNames:
+    return {"environment": environment.name, "service": environment.service.name}
+
+
+def get_deployment_names(deployment: Deployment) -> DeploymentNames:
+    return {"version": deployment.version, **get_environment_names(deployment.environment)}

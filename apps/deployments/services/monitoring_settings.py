@@ -1,0 +1,223 @@
+"""Validates and saves an environment's monitoring settings, including its secret headers."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, fields, replace
+from urllib.parse import unquote, urlsplit
+
+from django.utils.encoding import iri_to_uri
+
+from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.name_lists import split_lines
+from apps.deployments.models.monitoring import (
+    DEFAULT_ERROR_THRESHOLD_PERCENT,
+    MAX_INTERVAL_SECONDS,
+    MAX_PATH_LENGTH,
+    MAX_PATHS,
+    MAX_WARM_UP_SECONDS,
+    MIN_INTERVAL_SECONDS,
+    Monitoring,
+    MonitoringChange,
+)
+from apps.deployments.models.monitoring_headers import MonitoringHeaders
+from apps.deployments.models.services import Environment
+from apps.deployments.validation import HEADER_NAME_RE, clean_name
+from apps.providers import encryption
+from apps.providers.runners.job_waiter import borrow_connection
+from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
+
+PATHS_FIELD, HEADERS_FIELD = "monitoring.paths", "monitoring.headers"
+MAX_PATH_INPUT_LENGTH = 1000  # a full URL is longer than its path
+MAX_HEADERS = 5
+MAX_HEADER_NAME_LENGTH = 100
+MAX_HEADER_VALUE_LENGTH = 4000
+HOP_BY_HOP_HEADERS = frozenset({"connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"})
+PROXY_HEADERS = frozenset({"proxy-authenticate", "proxy-authorization"})
+CLIENT_HEADERS = frozenset({"accept-encoding", "content-length", "expect", "host", "trailer"})  # set by the HTTP client
+RESERVED_HEADERS = HOP_BY_HOP_HEADERS | PROXY_HEADERS | CLIENT_HEADERS
+PATH_SEPARATOR_RE = re.compile(r"[,;]? (?=/|https?://)")  # several paths on one line
+
+
+@dataclass(frozen=True)
+class SecretHeaders:
+    """Request headers that only `origin` may receive. `problem` says why stored ones could not be read."""
+
+    origin: str = ""
+    values: Mapping[str, str] = field(default_factory=dict, repr=False)
+    problem: str = ""
+
+    def applies_to(self, url: str) -> bool:
+        return bool(self.origin) and get_origin(url) == self.origin
+
+    @property
+    def secrets(self) -> tuple[str, ...]:
+        """What to redact: each value, its token without a scheme such as "Bearer", and each cookie's value."""
+        secrets = {part for value in self.values.values() for part in (value, value.split()[-1])}
+        for name, value in self.values.items():
+            if name.lower() == "cookie":
+                secrets.update(cookie.partition("=")[2].strip() for cookie in value.split(";"))
+        return tuple(sorted(secrets, key=len, reverse=True))
+
+
+NO_HEADERS = SecretHeaders()
+
+
+def get_origin(url: str) -> str:
+    """Return the URL's scheme, host and port in a form that can be compared, or "" if it has none."""
+    try:
+        parts = urlsplit(url)
+        return f"{parts.scheme}://{parts.hostname}:{parts.port or DEFAULT_PORTS[parts.scheme]}"
+    except (ValueError, KeyError):
+        return ""
+
+
+def load_headers(environment: Environment) -> SecretHeaders:
+    """Return the stored secret headers. Runs no query if there are none."""
+    if not environment.monitoring.header_names:
+        return NO_HEADERS
+    with borrow_connection():  # checks can run in threads of their own
+        row = MonitoringHeaders.objects.filter(environment=environment).first()
+    if row is None:  # removed since the environment was loaded
+        return NO_HEADERS
+    try:
+        stored = encryption.decrypt(row.ciphertext, row.encryption_context)
+    except (encryption.DecryptionError, encryption.EncryptionKeysError):
+        problem = "Could not decrypt the secret headers. Restore the key in ENCRYPTION_KEYS, or enter them again."
+        return SecretHeaders(get_origin(environment.public_url), problem=problem)
+    return SecretHeaders(stored["origin"], stored["values"])
+
+
+def save_monitoring(environment: Environment, change: MonitoringChange, *, old_url: str) -> list[str]:
+    """Validate and save the change to a locked environment, and describe each difference. Raises InvalidInputError.
+
+    The secret headers are removed if the public URL has another origin than `old_url`, unless the change has new ones.
+    """
+    old = environment.monitoring
+    new = apply_change(old, change, environment.public_url)
+    changes = _describe_differences(old, new)
+    has_new_origin = get_origin(environment.public_url) != get_origin(old_url)
+    if change.headers:
+        # Always a change. Comparing with the stored values would let an editor confirm a guess.
+        _save_headers(environment, clean_headers(change.headers, environment.public_url))
+        changes.append(f"secret headers set ({', '.join(new.header_names)})")
+    elif old.header_names and (has_new_origin or change.headers is not None):
+        MonitoringHeaders.objects.filter(environment=environment).delete()
+        new = replace(new, header_names=())
+        reason = " because the public URL has another origin" if has_new_origin else ""
+        changes.append(f"secret headers removed{reason}")
+    if changes:
+        environment.probe = new.to_stored()
+        environment.error_limit_percent = new.error_threshold_percent
+        environment.save(update_fields=["probe", "error_limit_percent"])
+    return changes
+
+
+def describe_monitoring(monitoring: Monitoring) -> str:
+    """Describe the settings other than the paths: the error threshold, and any that is not the default."""
+    others = replace(monitoring, paths=(), error_threshold_percent=DEFAULT_ERROR_THRESHOLD_PERCENT)
+    descriptions = [f"error threshold {monitoring.error_threshold_percent:g}%"]
+    descriptions += _describe_differences(Monitoring(), others)
+    if monitoring.header_names:
+        descriptions.append(f"secret headers ({', '.join(monitoring.header_names)})")
+    return ", ".join(descriptions)
+
+
+def apply_change(monitoring: Monitoring, change: MonitoringChange, public_url: str) -> Monitoring:
+    """Return the settings after the change, without saving them. Raises InvalidInputError."""
+    _check_range(change.interval_seconds, "interval_seconds", MIN_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS)
+    _check_range(change.error_threshold_percent, "error_threshold_percent", 0, 100)
+    _check_range(change.warm_up_seconds, "warm_up_seconds", 0, MAX_WARM_UP_SECONDS)
+    values = {spec.name: getattr(change, spec.name) for spec in fields(change) if spec.name != "headers"}
+    if change.paths is not None:
+        values["paths"] = clean_paths(change.paths, public_url)
+    if change.headers is not None:
+        values["header_names"] = tuple(clean_headers(change.headers, public_url).values)
+    return replace(monitoring, **{name: value for name, value in values.items() if value is not None})
+
+
+def clean_paths(lines: Sequence[str], public_url: str) -> tuple[str, ...]:
+    """Return distinct, percent-encoded paths relative to the public URL. Raises InvalidInputError."""
+    entries = [entry for line in split_lines("\n".join(lines)) for entry in PATH_SEPARATOR_RE.split(line)]
+    paths = tuple(dict.fromkeys(_clean_path(entry, public_url) for entry in entries))
+    if len(paths) > MAX_PATHS:
+        raise InvalidInputError(f"At most {MAX_PATHS} paths can be monitored.", field=PATHS_FIELD)
+    return paths
+
+
+def clean_headers(headers: Mapping[str, str], public_url: str) -> SecretHeaders:
+    """Validate headers for the public URL's origin. Raises InvalidInputError, whose message has no value."""
+    values = {name.strip(): value.strip() for name, value in headers.items()}
+    if values and not public_url:
+        raise InvalidInputError("Secret headers require a public URL.", field=HEADERS_FIELD)
+    if len(values) > MAX_HEADERS:
+        raise InvalidInputError(f"At most {MAX_HEADERS} secret headers are allowed.", field=HEADERS_FIELD)
+    if len({name.lower() for name in values}) < len(headers):
+        raise InvalidInputError("Each header can be given only once.", field=HEADERS_FIELD)
+    for name, value in values.items():
+        if not HEADER_NAME_RE.match(name) or len(name) > MAX_HEADER_NAME_LENGTH:
+            raise InvalidInputError(  # it may be a misplaced secret, so it is not quoted
+                f"A header name must be at most {MAX_HEADER_NAME_LENGTH} letters, digits and hyphens.",
+                field=HEADERS_FIELD,
+            )
+        if name.lower() in RESERVED_HEADERS:
+            raise InvalidInputError(f"The {name} header cannot be set.", field=HEADERS_FIELD)
+        if not (value.isascii() and value.isprintable() and 0 < len(value) <= MAX_HEADER_VALUE_LENGTH):
+            raise InvalidInputError(
+                f"A header value must be 1 to {MAX_HEADER_VALUE_LENGTH:,} printable ASCII characters.",
+                field=HEADERS_FIELD,
+            )
+    return SecretHeaders(get_origin(public_url), values) if values else NO_HEADERS
+
+
+def _clean_path(entry: str, public_url: str) -> str:
+    entry = clean_name(entry, PATHS_FIELD, limit=MAX_PATH_INPUT_LENGTH).partition("#")[0]
+    path = _remove_public_url(entry, public_url)
+    route = unquote(path.partition("?")[0])
+    if route.startswith("//") or "://" in route:
+        raise InvalidInputError(
+            f"“{entry}” is not under the public URL. Enter a path such as /api/orders.", field=PATHS_FIELD
+        )
+    if "\\" in route or ".." in route.split("/"):
+        raise InvalidInputError(f"“{entry}” must not contain a backslash or “..”.", field=PATHS_FIELD)
+    path = iri_to_uri("/" + path.removeprefix("/"))
+    if len(path) > MAX_PATH_LENGTH:
+        raise InvalidInputError(
+            f"A path must be at most {MAX_PATH_LENGTH} characters after percent-encoding.", field=PATHS_FIELD
+        )
+    return path
+
+
+def _remove_public_url(entry: str, public_url: str) -> str:
+    """Return what follows the public URL in the entry, or else the entry. The scheme and "www." may differ."""
+    if not public_url:
+        return entry
+    site = re.escape(public_url.partition("://")[2].removeprefix("www."))
+    return re.sub(rf"^(https?://)?(www\.)?{site}(?=[/?]|$)", "", entry, flags=re.IGNORECASE)
+
+
+def _check_range(value: float | None, name: str, minimum: int, maximum: int) -> None:
+    if value is not None and (isinstance(value, bool) or not minimum <= value <= maximum):  # NaN is in no range
+        field_name = f"monitoring.{name}"
+        raise InvalidInputError(f"“{field_name}” must be a number from {minimum} to {maximum:,}.", field=field_name)
+
+
+def _save_headers(environment: Environment, headers: SecretHeaders) -> None:
+    MonitoringHeaders.objects.filter(environment=environment).delete()
+    row = MonitoringHeaders(organisation_id=environment.organisation_id, environment=environment)
+    row.ciphertext = encryption.encrypt({"origin": headers.origin, "values": headers.values}, row.encryption_context)
+    row.save(force_insert=True)
+
+
+def _describe_differences(old: Monitoring, new: Monitoring) -> list[str]:
+    descriptions = {
+        "paths": f"monitored paths {' '.join(new.paths) or 'removed'}",
+        "interval_seconds": f"check interval {new.interval_seconds:g}s",
+        "error_threshold_percent": f"error threshold {new.error_threshold_percent:g}%",
+        "warm_up_seconds": f"warm-up {new.warm_up_seconds}s",
+        "is_static": "marked as a static site" if new.is_static else "no longer marked as a static site",
+        "is_continuous": "continuous checks" if new.is_continuous else "checks only around releases and incidents",
+        "requests_per_path": f"{new.requests_per_path} requests per path",
+    }
+    return [text for name, text in descriptions.items() if getattr(old, name) != getattr(new, name)]

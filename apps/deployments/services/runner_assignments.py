@@ -1,0 +1,53 @@
+"""Checks and lists the runners that an environment uses."""
+
+from __future__ import annotations
+
+from apps.accounts.permissions.actors import Actor
+from apps.deployments.models.services import Environment
+from apps.providers.models import Connection, Runner
+from apps.providers.runners.allowlist import authorise_assignment
+from apps.providers.runners.job_waiter import borrow_connection
+from apps.providers.runners.probe_route import ProbeRoute, build_probe_route
+
+
+def authorise_runner(
+    environment: Environment, role: str, connection: Connection, *, by: Actor, is_new: bool = False
+) -> None:
+    """Raise InvalidInputError if the connection has a runner that the environment may not use.
+
+    Using a runner can need a second user's approval. Pass `is_new` to let a new environment be created in the meantime.
+    """
+    if connection.runner_id:
+        reference = environment.to_ref()
+        authorise_assignment(connection, reference, by=by, field=f"connections.{role}", is_new=is_new)
+
+
+def list_assigned_runners(environment: Environment) -> list[Runner]:
+    return list(Runner.objects.filter(connections__uses__environment=environment).distinct())
+
+
+def find_probe_route(environment: Environment) -> ProbeRoute | None:
+    """Return the runner target that hosts the environment, if any. Safe to call from any thread."""
+    hosts = Connection.objects.filter(uses__environment=environment, uses__role="hosting", runner__isnull=False)
+    with borrow_connection():
+        hosting = hosts.select_related("runner").first()
+        return build_probe_route(hosting, environment.to_ref()) if hosting else None
+
+
+def find_unmonitored_url(environment: Environment) -> str:
+    """Return the URL in the runner's configuration if the environment has no public URL to monitor yet, or else ""."""
+    if environment.public_url:
+        return ""
+    runner_target = find_probe_route(environment)
+    if not runner_target or runner_target.denial:  # the environment has no runner, or may not use it
+        return ""
+    return runner_target.declared_url
+
+
+def describe_runner_access(environment: Environment) -> str:
+    """Name the runners that the environment may use, for the approver of a change that weakens its rules."""
+    runners = Runner.objects.filter(
+        organisation_id=environment.organisation_id, environment_ids__contains=[environment.pk], revoked_at=None
+    )
+    names = ", ".join(runners.order_by("name").values_list("name", flat=True))
+    return f"Its rollbacks could still run jobs on these runners: {names}." if names else ""

@@ -1,0 +1,1 @@
+"""Requests to public URLs, and what each response counts as."""

@@ -1,0 +1,156 @@
+"""Requests an environment's paths and decides what each response counts as. Call it outside a transaction.
+
+Synthetic checks, release verification and the checks of a run all count requests here.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from http import HTTPStatus
+from statistics import median
+
+from apps.deployments.models.monitoring import MAX_PATH_LENGTH
+from apps.deployments.models.services import Environment
+from apps.deployments.services.monitoring_settings import SecretHeaders, load_headers
+from apps.health.definition import build_url, list_round_paths
+from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
+from apps.health.probes.redirects import RedirectChain, follow_urls
+from apps.health.probes.responses import Responder
+from apps.providers.runners.probe_route import ProbeRoute
+
+# What a proxy returns while nothing listens behind it. From 520 on, they are Cloudflare's.
+UNAVAILABLE_STATUSES = frozenset({502, 503, 504, 520, 521, 522, 523, 524})
+RESPONDER_NAMES = {
+    Responder.CACHE: "a cache",
+    Responder.CHALLENGE: "a bot challenge or firewall",
+    Responder.RATE_LIMIT: "a rate limit",
+    Responder.SIGN_IN: "a sign-in check",
+}
+ADVICE = {
+    Responder.CACHE: "Add a path that is not cached, or mark the site as static.",
+    Responder.CHALLENGE: "Add a secret header that the firewall lets through.",
+    Responder.RATE_LIMIT: "Exempt the checks with a secret header, or increase their interval.",
+    Responder.SIGN_IN: "Use a path that needs no sign-in, or add a secret header.",
+    Responder.OTHER_SITE: (
+        "Use the final address as the public URL. If that is a sign-in page, use a path that needs no sign-in, or add "
+        "a secret header."
+    ),
+}
+RUNNER_ADVICE = "Use a URL and path that the application answers directly. A runner cannot send secret headers."
+
+
+@dataclass(frozen=True)
+class PathResult:
+    """One request for a path, with its redirects."""
+
+    path: str
+    chain: RedirectChain
+    is_static: bool = False
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether the result says anything about the release."""
+        responder = self.chain.responder
+        if responder is None:
+            return self.chain.final.is_measured
+        return responder is Responder.APPLICATION or (responder is Responder.CACHE and self.is_static)
+
+    @property
+    def failed(self) -> bool:
+        """Whether the result counts as a failure: no response, a status of 400 or above, or a broken redirect."""
+        return self.is_counted and (self.chain.final.failed or self.chain.stop_reason is not None)
+
+    @property
+    def page(self) -> str:
+        """The page that answered: the path itself, or where its redirects led."""
+        return self.path if len(self.chain.hops) == 1 else self.chain.format_url(self.chain.final.url)
+
+    @property
+    def latency_ms(self) -> float | None:
+        """The time of the whole redirect chain, or None if it did not end in a response that counts."""
+        return 1000 * self.chain.seconds if self.is_counted and self.chain.final.response else None
+
+    @property
+    def summary(self) -> str:
+        """A short description, such as "/ returned 200 from a cache"."""
+        responder = self.chain.responder
+        if responder in RESPONDER_NAMES:
+            return f"{self.chain.summary} from {RESPONDER_NAMES[responder]}"
+        return self.chain.summary
+
+    @property
+    def advice(self) -> str:
+        """What to change so that the result counts, or "" if it does."""
+        responder = self.chain.responder
+        if responder is None or self.is_counted:
+            return ""
+        return RUNNER_ADVICE if self.chain.final.via_runner and responder is not Responder.CACHE else ADVICE[responder]
+
+
+@dataclass(frozen=True)
+class PathTotals:
+    """The results of one path that count. The fields are those of a `VerificationSample`."""
+
+    path: str
+    page: str = ""
+    requests: int = 0
+    failures: int = 0
+    client_errors: int = 0
+    unavailable: int = 0
+    latency_ms: float | None = None
+    problem: SampleProblem = SampleProblem.NONE
+    detail: str = ""  # the first failure, or why nothing counted
+
+
+def probe_paths(
+    environment: Environment,
+    route: ProbeRoute | None,
+    paths: Sequence[str] | None = None,
+    headers: SecretHeaders | None = None,
+) -> list[PathResult]:
+    """Request the paths concurrently, by default those of one round. Never raises.
+
+    Without `headers`, it loads the secret headers, which takes a query if the environment has any.
+    """
+    paths = list_round_paths(environment) if paths is None else paths
+    urls = [build_url(environment, {"path": path}) for path in paths]
+    chains = follow_urls(urls, route, headers=headers or load_headers(environment))
+    is_static = environment.monitoring.is_static
+    return [PathResult(path, chain, is_static) for path, chain in zip(paths, chains, strict=True)]
+
+
+def total_by_path(results: Iterable[PathResult]) -> list[PathTotals]:
+    """Add up the results of each path, in the order in which the paths were requested."""
+    results_by_path = defaultdict(list)
+    for result in results:
+        results_by_path[result.path[:MAX_PATH_LENGTH]].append(result)
+    return [_total(path, path_results) for path, path_results in results_by_path.items()]
+
+
+def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
+    counted = [result for result in results if result.is_counted]
+    if not counted:
+        detail = f"{results[0].summary.rstrip('.')}. {results[0].advice}".strip()
+        return PathTotals(path, problem=_get_problem(results[0]), detail=detail[:MAX_DETAIL_LENGTH])
+    failures = [result for result in counted if result.failed]
+    statuses = [result.chain.status for result in failures]
+    latencies = [result.latency_ms for result in counted if result.latency_ms is not None]
+    pages = [result.page for result in counted if not result.failed]
+    return PathTotals(
+        path,
+        page=pages[-1][:MAX_PATH_LENGTH] if pages else "",
+        requests=len(counted),
+        failures=len(failures),
+        client_errors=sum(status is not None and status < HTTPStatus.INTERNAL_SERVER_ERROR for status in statuses),
+        unavailable=sum(status is None or status in UNAVAILABLE_STATUSES for status in statuses),
+        latency_ms=round(median(latencies), 1) if latencies else None,
+        detail=failures[0].summary[:MAX_DETAIL_LENGTH] if failures else "",
+    )
+
+
+def _get_problem(result: PathResult) -> SampleProblem:
+    if result.chain.responder is None:  # the request could not be made
+        return SampleProblem.SOURCE_ERROR
+    return SampleProblem.CACHED if result.chain.responder is Responder.CACHE else SampleProblem.NO_DATA

@@ -1,0 +1,1 @@
+"""Reads stored samples as totals, series and chart points."""

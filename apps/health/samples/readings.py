@@ -1,0 +1,214 @@
+"""Read-only metrics from the external probe: the chart's time series and its summary values."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from django.db import connection
+from django.db.models import OuterRef, Subquery
+from django.utils import timezone
+
+from apps.deployments.models.monitoring import DEFAULT_INTERVAL_SECONDS
+from apps.deployments.models.services import Environment
+from apps.health.models import ProbeRound
+from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
+from apps.health.samples.rounds import get_totals_before
+
+MAX_CHART_POINTS = 240
+SPARKLINE_SPAN = timedelta(minutes=30)
+MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
+STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
+MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
+STALE_AFTER_INTERVALS = 2.5
+
+Point = tuple[datetime, float | None]
+
+
+@dataclass(frozen=True)
+class Readings:
+    """The error rate and maximum latency, now and before the release. None where nothing was measured."""
+
+    error_percent: float | None = None
+    baseline_error_percent: float | None = None
+    max_latency_ms: int | None = None
+    baseline_max_latency_ms: int | None = None
+    version: str = ""
+    at: datetime | None = None
+    stale: bool = True
+    detail: str = ""
+    sample_description: str = ""  # the sample size and window of `error_percent`
+
+
+def get_error_rate_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
+    """Return (timestamp, error rate) points from `since`, oldest first, downsampled for the chart.
+
+    Each point is the rolling window that ends there. Gaps in the data get a point with no value, so that the line is
+    not drawn across them.
+    """
+    until = until or timezone.now()
+    bucket_seconds = max(DEFAULT_INTERVAL_SECONDS, (until - since).total_seconds() / MAX_CHART_POINTS)
+    buckets = _load_buckets(environment, since, until, bucket_seconds)  # newest first
+
+    windows = []
+    for index, bucket in enumerate(buckets):
+        if bucket.measured_at < since:  # older buckets are loaded only to fill the earliest windows
+            break
+        this_and_older_buckets = buckets[index:]
+        if window := sum_window(this_and_older_buckets):
+            windows.append(window)
+    windows.reverse()
+
+    max_gap = max(MAX_CHART_GAP, timedelta(seconds=MAX_CHART_GAP_BUCKETS * bucket_seconds))
+    return list(_iter_points(windows, max_gap))
+
+
+def _load_buckets(
+    environment: Environment, since: datetime, until: datetime, bucket_seconds: float
+) -> list[ErrorSample]:
+    """Sum the probe requests and failures per time bucket, newest first.
+
+    A bucket in which a release went live is split, so that it does not mix releases.
+    """
+    parameters: dict[str, UUID | datetime | float] = {
+        "environment": environment.pk,
+        "earliest": since - MAX_WINDOW,  # the first chart point's rolling window reaches back before `since`
+        "since": since,
+        "until": until,
+        "bucket_seconds": bucket_seconds,
+    }
+    with connection.cursor() as cursor:
+        cursor.execute(
+            """SELECT sum(requests), sum(failures), max(at), live_since FROM checks_proberound
+               WHERE environment_id = %(environment)s AND at >= %(earliest)s AND at <= %(until)s AND requests > 0
+               GROUP BY date_bin(make_interval(secs => %(bucket_seconds)s), at, %(since)s), live_since
+               ORDER BY max(at) DESC""",
+            parameters,
+        )
+        return [ErrorSample(*row) for row in cursor.fetchall()]
+
+
+def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list[Point]]:
+    """Return each environment's error rate per minute for a sparkline, oldest first. One query."""
+    samples_by_environment = defaultdict(list)
+    with connection.cursor() as cursor:
+        cursor.execute(
+            """SELECT environment_id, sum(requests), sum(failures), max(at) FROM checks_proberound
+               WHERE environment_id = ANY(%s) AND at >= %s AND requests > 0
+               GROUP BY environment_id, date_trunc('minute', at) ORDER BY max(at)""",
+            [list(environment_ids), timezone.now() - SPARKLINE_SPAN],
+        )
+        for pk, request_count, failure_count, measured_at in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(request_count, failure_count, measured_at))
+    max_gap = timedelta(minutes=MAX_CHART_GAP_BUCKETS)
+    return {pk: list(_iter_points(samples, max_gap)) for pk, samples in samples_by_environment.items()}
+
+
+def get_current_errors(environments: Collection[Environment]) -> dict[UUID, ErrorSample]:
+    """Return the latest rolling window of each environment whose last round measured something. One query."""
+    samples_by_environment = _load_latest_samples(environments)
+    return {pk: window for pk, samples in samples_by_environment.items() if (window := sum_window(samples))}
+
+
+def _load_latest_samples(environments: Collection[Environment]) -> defaultdict[UUID, list[ErrorSample]]:
+    """Map each environment's ID to its latest probe rounds, newest first."""
+    with connection.cursor() as cursor:
+        cursor.execute(
+            """SELECT e.id, r.* FROM deployments_environment e CROSS JOIN LATERAL
+                 (SELECT requests, failures, at, live_since FROM checks_proberound
+                  WHERE environment_id = e.id ORDER BY at DESC LIMIT %s) r
+               WHERE e.id = ANY(%s) ORDER BY r.at DESC""",
+            [MAX_ROUNDS_PER_WINDOW, [environment.pk for environment in environments]],
+        )
+        samples_by_environment = defaultdict(list)
+        for pk, *values in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(*values))
+    return samples_by_environment
+
+
+def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
+    """Return whether a measurement is several probe intervals old, or is dated in the future because of clock skew."""
+    max_age = max(STALE_AFTER, timedelta(seconds=STALE_AFTER_INTERVALS * environment.monitoring.interval_seconds))
+    if now - measured_at > max_age:
+        return True
+
+    # Read the clock again: a measurement taken after the caller read `now` is not in the future.
+    latest_plausible_time = max(now, timezone.now()) + STALE_AFTER
+    return measured_at > latest_plausible_time
+
+
+def get_readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:
+    """Return the current error rate and latency and, with `before`, those of the period before that time.
+
+    One query for each.
+    """
+    rounds = list(
+        ProbeRound.objects.filter(environment=environment).defer("paths").order_by("-at")[:MAX_ROUNDS_PER_WINDOW]
+    )
+    if not rounds:
+        return Readings(stale=True)
+    latest_round = rounds[0]
+    current = sum_window(ErrorSample(row.requests, row.failures, row.at, row.live_since) for row in rounds)
+    baseline = get_totals_before(environment, before) if before else None
+    return Readings(
+        error_percent=current.percent if current else None,
+        baseline_error_percent=baseline.percent if baseline else None,
+        max_latency_ms=latest_round.slowest_ms,
+        baseline_max_latency_ms=baseline.median_latency_ms if baseline else None,
+        version=latest_round.version,
+        at=latest_round.at,
+        stale=is_stale(environment, latest_round.at, now or timezone.now()),
+        detail=latest_round.detail,
+        sample_description=current.description if current else "",
+    )
+
+
+def list_latest_rounds(environments: Collection[Environment]) -> list[ProbeRound]:
+    """Return the latest round of each environment that has a URL and was probed. One query."""
+    probed_ids = [environment.pk for environment in environments if environment.public_url]
+    latest = ProbeRound.objects.filter(environment=OuterRef("pk")).order_by("-at").values("pk")[:1]
+    round_ids = Environment.objects.filter(pk__in=probed_ids).values(round_id=Subquery(latest))
+    return list(ProbeRound.objects.filter(pk__in=round_ids))
+
+
+def find_paused(environments: Collection[Environment], now: datetime) -> set[UUID]:
+    """Return the IDs of the environments whose checks are not continuous and have not run recently.
+
+    Runs a query only if some are not continuous.
+    """
+    pausable = {row.pk: row for row in environments if not row.monitoring.is_continuous and row.public_url}
+    if not pausable:
+        return set()
+    latest_rounds = list_latest_rounds(pausable.values())
+    return pausable.keys() - {
+        row.environment_id for row in latest_rounds if not is_stale(pausable[row.environment_id], row.at, now)
+    }
+
+
+def exceeds_threshold(readings: Readings, threshold: float) -> bool:
+    """Return True if a fresh reading shows an error rate above the threshold."""
+    return readings.error_percent is not None and not readings.stale and readings.error_percent > threshold
+
+
+def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
+    """Yield a (time, error rate) chart point for each window of probe results.
+
+    Windows with few requests are too noisy to plot. The latest is plotted regardless, to show the current rate.
+    """
+    largest_request_count = max((window.request_count for window in windows), default=0)
+    # Plot windows that are at least half full. With infrequent probes, even a full one is below MIN_SAMPLE_SIZE.
+    full_window_size = min(MIN_SAMPLE_SIZE, largest_request_count)
+    min_request_count = full_window_size / 2
+
+    previous_at: datetime | None = None
+    for window in windows:
+        if previous_at and window.measured_at - previous_at > max_gap:
+            yield previous_at + max_gap, None  # a point without a value leaves a gap in the line
+        has_enough_requests = window.request_count >= min_request_count
+        is_latest = window is windows[-1]
+        if has_enough_requests or is_latest:
+            yield window.measured_at, window.percent
+        previous_at = window.measured_at

@@ -1,0 +1,119 @@
+"""Builds the rounds of synthetic checks, and reads them as totals or as samples."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple
+from uuid import UUID
+
+from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
+
+from apps.deployments.models.services import Deployment, Environment
+from apps.health.definition import get_warm_up_end
+from apps.health.models import ProbeRound, StoredPathResult, VerificationSample
+from apps.health.probes.probing import PathResult, total_by_path
+
+PRE_RELEASE_PERIOD = timedelta(minutes=15)
+MAX_ROLLOUT_DURATION = timedelta(hours=1)  # a longer wait means that the build was promoted later
+
+
+class RoundTotals(NamedTuple):
+    """The sum of the rounds that measured something. The latency is the median of their slowest responses."""
+
+    requests: int
+    failures: int
+    rounds: int
+    failed_rounds: int
+    median_latency_ms: int | None
+
+    @property
+    def percent(self) -> float:
+        """The error rate, 0 to 100."""
+        return 100.0 * self.failures / self.requests
+
+
+class Median(Aggregate):
+    template = "percentile_disc(0.5) WITHIN GROUP (ORDER BY %(expressions)s)"
+    output_field = IntegerField()
+
+
+def build_round(environment: Environment, results: Sequence[PathResult], at: datetime, version: str) -> ProbeRound:
+    """Return an unsaved round. `version` is the one that the public URL served, if that is known."""
+    totals = total_by_path(results)
+    measured = [path for path in totals if path.requests]
+    latencies = [round(result.latency_ms) for result in results if result.latency_ms is not None]
+    warm_up_end = get_warm_up_end(environment)
+    return ProbeRound(
+        organisation_id=environment.organisation_id,
+        environment=environment,
+        at=at,
+        live_since=warm_up_end if warm_up_end and at >= warm_up_end else environment.live_since,
+        requests=sum(path.requests for path in measured),
+        failures=sum(path.failures for path in measured),
+        slowest_ms=max(latencies, default=None),
+        version=version,
+        detail=next((path.detail for path in measured or totals if path.detail), ""),
+        paths={
+            path.path: StoredPathResult(
+                requests=path.requests, failures=path.failures, latency_ms=path.latency_ms, page=path.page
+            )
+            for path in measured
+        },
+    )
+
+
+def total_by_environment(
+    environment_ids: Iterable[UUID], since: datetime, until: datetime | None = None
+) -> dict[UUID, RoundTotals]:
+    """Return each environment's totals for a period. Those that measured nothing are omitted. One query."""
+    rounds = filter_measured(since, until).filter(environment__in=list(environment_ids))
+    rows = rounds.values_list("environment").annotate(
+        Sum("requests"),
+        Sum("failures"),
+        round_count=Count("pk"),
+        failed_round_count=Count("pk", filter=Q(failures__gt=0)),
+        median_latency=Median("slowest_ms"),
+    )
+    return {pk: RoundTotals(*totals) for pk, *totals in rows.order_by()}
+
+
+def get_current_totals(environment: Environment, since: datetime) -> RoundTotals | None:
+    """Return the totals up to now, or None if the latest round measured nothing, so that the state is now unknown."""
+    if not environment.probe_rounds.order_by("-at").values_list("requests", flat=True).first():
+        return None
+    return total_by_environment([environment.pk], since).get(environment.pk)
+
+
+def get_totals_before(environment: Environment, released_at: datetime) -> RoundTotals | None:
+    """Return the totals of the minutes just before a release, or None if nothing was measured."""
+    return total_by_environment([environment.pk], released_at - PRE_RELEASE_PERIOD, released_at).get(environment.pk)
+
+
+def list_failure_times(environment: Environment, since: datetime, until: datetime) -> list[datetime]:
+    """Return when rounds had a failure, latest first."""
+    failed_rounds = environment.probe_rounds.filter(failures__gt=0, at__gt=since, at__lte=until)
+    return list(failed_rounds.order_by("-at").values_list("at", flat=True))
+
+
+def filter_measured(since: datetime, until: datetime | None = None) -> QuerySet[ProbeRound]:
+    """Return the rounds of all environments that measured something in a period."""
+    rounds = ProbeRound.objects.filter(at__gte=since, requests__gt=0)
+    return rounds.filter(at__lt=until) if until else rounds
+
+
+def to_samples(rounds: Iterable[ProbeRound]) -> list[VerificationSample]:
+    """Return an unsaved sample for each path of each round."""
+    samples = []
+    for row in rounds:
+        paths = row.paths or {"": {"requests": row.requests, "failures": row.failures, "latency_ms": row.slowest_ms}}
+        samples += [VerificationSample(measured_at=row.at, path=path, **result) for path, result in paths.items()]
+    return samples
+
+
+def get_rollout_start(deployment: Deployment, seen_live_at: datetime | None) -> datetime:
+    """Return when a deployment may first have served requests, which can be before the portal saw it live."""
+    if seen_live_at is None:
+        return deployment.deployed_at
+    was_promoted_later = seen_live_at - deployment.deployed_at > MAX_ROLLOUT_DURATION
+    return seen_live_at if was_promoted_later else min(deployment.deployed_at, seen_live_at)

@@ -1,0 +1,1 @@
+"""Which releases caused an incident, or may have."""

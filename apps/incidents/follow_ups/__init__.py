@@ -1,0 +1,1 @@
+"""What is still due for an incident, as higher apps report it."""

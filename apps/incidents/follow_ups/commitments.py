@@ -1,0 +1,100 @@
+"""An incident's follow-ups: what is due, who owns it, by when, and the evidence of completion.
+
+Follow-ups are not stored here. Each source (updates, checklists, acknowledgements) registers a function that lists its
+own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from zlib import crc32
+
+from django.db.models import QuerySet
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
+from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
+from apps.core.hooks import HookList
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.impact.scope import for_viewer
+from apps.incidents.models.incidents import Incident
+
+
+@dataclass(frozen=True)
+class FollowUp:
+    """One follow-up, open while `completed_at` is None. `url` leads to where it can be completed."""
+
+    title: str
+    owner: str
+    due_at: datetime | None
+    completed_at: datetime | None = None
+    evidence: str = ""
+    url: str = ""
+    is_checklist_item: bool = False
+
+    @property
+    def pk(self) -> str:
+        """A synthetic id, used as the pagination cursor."""
+        return f"{crc32(f'{self.title}{self.due_at}'.encode()):x}"
+
+    @property
+    def is_late(self) -> bool:
+        """Whether it is overdue or was completed after its deadline."""
+        return self.due_at is not None and (self.completed_at or timezone.now()) > self.due_at
+
+
+_follow_up_sources: HookList[Callable[[Incident], Iterable[FollowUp]]] = HookList("follow-up source")
+
+
+def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) -> None:
+    """Register a function that lists an incident's follow-ups. Call it once, from `registrations.py`."""
+    _follow_up_sources.append(source)
+
+
+def list_follow_ups(incident: Incident) -> list[FollowUp]:
+    """Return all follow-ups of an incident, open ones first, then by due time."""
+    follow_ups = [follow_up for source in _follow_up_sources for follow_up in source(incident)]
+    follow_ups.sort(
+        key=lambda follow_up: (
+            follow_up.completed_at is not None,
+            (follow_up.due_at or follow_up.completed_at or incident.declared_at),
+        )
+    )
+    return follow_ups
+
+
+def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
+    return [follow_up for follow_up in list_follow_ups(incident) if follow_up.completed_at is None]
+
+
+def list_open_titles(incident: Incident, visibility: Visibility) -> list[str]:
+    """Return the titles of the open follow-ups within `visibility`."""
+    return [follow_up.title for follow_up in list_open_follow_ups(for_viewer(incident, visibility))]
+
+
+def get_acknowledgements(incident: Incident) -> QuerySet[PendingAcknowledgement]:
+    """Return the acknowledgements, given or pending, of active users for the incident and its visible duplicates."""
+    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
+    acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, person__active=True)
+    if not incident.viewer_visibility.unrestricted:
+        visible_requests = filter_by_visibility(ApprovalRequest.objects.all(), incident.viewer_visibility)
+        acknowledgements = acknowledgements.filter(approval_request__in=visible_requests)
+    return acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
+
+
+def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
+    """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
+    for acknowledgement in get_acknowledgements(incident):
+        name = acknowledgement.person.name
+        acknowledged_at = acknowledgement.acknowledged_at
+        yield FollowUp(
+            title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
+            owner=name,
+            due_at=acknowledgement.due_at,
+            completed_at=acknowledged_at,
+            evidence=f"Acknowledged by {name}" if acknowledged_at else "",
+            url=f"{reverse('approvals:list')}#debts",  # the section that lists pending acknowledgements
+        )

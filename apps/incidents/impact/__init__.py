@@ -1,0 +1,1 @@
+"""What an incident affects, how badly and until when."""

@@ -1,0 +1,157 @@
+"""The current state and health of each environment that an incident affects."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Q, QuerySet, UUIDField
+from django.db.models.functions import Coalesce
+
+from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.models.services import Environment
+from apps.health.status import Health, get_health_by_environment
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.states import IncidentState
+
+OPERATIONAL, RECOVERING = "working", "recovering"  # states on the status page
+
+
+@dataclass(frozen=True)
+class EnvironmentStatus:
+    """An affected environment. `state` is OPERATIONAL, RECOVERING or an `ImpactLevel`."""
+
+    affected: AffectedEnvironment
+    state: str
+
+    @property
+    def environment(self) -> Environment:
+        return self.affected.environment
+
+    @property
+    def is_mitigated(self) -> bool:
+        return self.state not in ImpactLevel.values
+
+
+def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
+    """Return the status of each affected environment, primary first."""
+    return get_statuses_by_incident([incident])[incident.pk]
+
+
+def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list[EnvironmentStatus]]:
+    """Return the status of each affected environment, by incident ID.
+
+    With one environment, it is recovering while the incident is being monitored. With several, the incident's state
+    cannot tell them apart, so each is recovering once a run has succeeded in it. That costs one query.
+    """
+    spanning_incidents = {incident for incident in incidents if scope.spans_environments(incident)}
+    mitigated_ids = _get_mitigated_environment_ids(spanning_incidents)
+
+    statuses: dict[UUID, list[EnvironmentStatus]] = {}
+    for incident in incidents:
+        statuses[incident.pk] = []
+        for affected in scope.list_affected(incident):
+            if incident in spanning_incidents:
+                is_recovering = affected.environment_id in mitigated_ids[incident.pk]
+            else:
+                is_recovering = incident.state == IncidentState.MONITORING
+
+            if incident.resolved_at or affected.recovered_at:
+                state = OPERATIONAL
+            elif is_recovering:
+                state = RECOVERING
+            else:
+                state = affected.effective_impact
+            statuses[incident.pk].append(EnvironmentStatus(affected, state))
+    return statuses
+
+
+def _get_mitigated_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
+    """Return the environments with a successful run, by incident ID. Those of merged duplicates count too.
+
+    Incidents that are under investigation or resolved are skipped, because none of their environments is recovering.
+    """
+    states_without_recovery = (IncidentState.INVESTIGATING, IncidentState.RESOLVED)
+    candidate_ids = {incident.pk for incident in incidents if incident.state not in states_without_recovery}
+    surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
+    rollbacks = (
+        Incident.objects.filter(Q(pk__in=candidate_ids) | Q(merged_into__in=candidate_ids))
+        .filter(rollbacks__state="succeeded")
+        .values_list(surviving_incident_id, "rollbacks__environment")
+    )
+    environment_ids: defaultdict[UUID, set[UUID]] = defaultdict(set)
+    for incident_id, environment_id in rollbacks:
+        environment_ids[incident_id].add(environment_id)
+    return environment_ids
+
+
+class EnvironmentHealth(NamedTuple):
+    environment: Environment
+    health: Health
+
+
+def list_health(incident: Incident) -> list[EnvironmentHealth]:
+    """Return each affected environment with its measured health, primary first."""
+    environments = scope.get_environments(incident)
+    health_by_environment = get_health_by_environment(environments)
+    return [EnvironmentHealth(environment, health_by_environment[environment.pk]) for environment in environments]
+
+
+def get_overall_health(incident: Incident) -> Health:
+    """Return the health of the affected environments together. It is healthy only if each was measured as healthy."""
+    return combine_health(list_health(incident))
+
+
+def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility = FULL_VISIBILITY) -> Health:
+    """Combine the health of several environments: unhealthy if any is, otherwise unmeasured if any is.
+
+    A breach is a measurement over its threshold. It names its environment, unless that is outside `visibility`.
+    """
+    if len(healths) == 1:
+        return healths[0].health
+    breaches = []
+    for environment, health in healths:
+        if health.breaches:
+            is_visible = visibility.includes(get_scope(environment))
+            text = f"{environment}: {health.text}" if is_visible else "Another affected environment is unhealthy"
+            # Report one breach per environment. `Health` displays `text` unless there is a `summary`, and displays only
+            # one breach per `metric`, so clear both.
+            breaches.append(replace(health.breaches[0], text=text, summary="", metric=""))
+    if breaches:
+        return Health(measurements=tuple(breaches))
+    if any(not entry.health.fresh for entry in healths):  # an environment has no recent measurement
+        return Health()
+
+    # One passing measurement, relabelled, stands for all environments.
+    passing_measurement = healths[0].health.fresh[0]
+    overall = replace(passing_measurement, text="All affected environments are within their thresholds", summary="")
+    return Health(measurements=(overall,))
+
+
+def describe_breaches(incident: Incident, visibility: Visibility) -> str:
+    """Return the thresholds that any affected environment breaches, or "" if none does or nothing is measured."""
+    health = combine_health(list_health(scope.for_viewer(incident, FULL_VISIBILITY)), visibility)
+    return health.text if health.breaches else ""
+
+
+def get_firing_alerts(incident: Incident) -> QuerySet[Any]:
+    """Return the incident's alerts that have not resolved. A removed connection can no longer resolve its alerts."""
+    return incident.alerts.filter(ended_at=None, connection__removed_at=None)
+
+
+def describe_firing_alerts(incident: Incident, visibility: Visibility) -> str:
+    """Return which of the incident's alerts are still firing, or "". Names no alert outside `visibility`."""
+    alerts = get_firing_alerts(incident)
+    visible = filter_by_visibility(alerts, visibility)
+    title = visible.values_list("title", flat=True).first()
+    if title is None:
+        return "An alert in another environment is still firing" if alerts.exists() else ""
+    other_count = visible.count() - 1
+    if other_count:
+        return f"Alert “{title}” and {other_count:,} more are still firing"
+    return f"Alert “{title}” is still firing"

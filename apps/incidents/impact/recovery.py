@@ -1,0 +1,200 @@
+"""When an incident's service recovered, and whether that met the recovery time objective (RTO).
+
+Recoveries and relapses are stored per environment when they are observed. The result is read from those, from users'
+marks and from the incident's end time, and never from its current state or health.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import BooleanField, F, Func, Max, Q, QuerySet, Value
+from django.db.models.functions import Now
+from django.utils import timezone
+
+from apps.core.clock import database_now
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import load_rows, process_batch
+from apps.health.samples import rounds
+from apps.health.samples.error_rate import MAX_WINDOW
+from apps.health.status import Health, get_health_by_environment
+from apps.incidents import events
+from apps.incidents.impact import observations, scope
+from apps.incidents.impact.environment_status import get_firing_alerts
+from apps.incidents.impact.observations import Observation, get_recovery_time
+from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.states import IncidentState
+from apps.timeline.audit_log import SYSTEM, record_event
+
+MIN_FAILED_ROUNDS = 2  # a single one is common in a healthy service
+OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
+
+
+@dataclass(frozen=True)
+class Recovery:
+    """An incident's progress against its RTO."""
+
+    started_at: datetime
+    objective: timedelta
+    recovered_at: datetime | None
+
+    @property
+    def deadline(self) -> datetime:
+        return self.started_at + self.objective
+
+    @property
+    def is_exceeded(self) -> bool:
+        return (self.recovered_at or timezone.now()) > self.deadline
+
+
+def get_recovery(incident: Incident) -> Recovery:
+    """Return the recovery of all environments that the viewer can see. Prefetch `affected_environments` in a list."""
+    times = [_get_outage_end(row) for row in scope.list_affected(incident)]
+    recovered_at = max(incident.started_at, *filter(None, times)) if all(times) else None
+    return Recovery(incident.started_at, incident.rto, recovered_at)
+
+
+def _get_outage_end(row: AffectedEnvironment) -> datetime | None:
+    """Return when the environment recovered. The incident's end time counts, unless it was still in breach then."""
+    incident = row.incident
+    recovered_at = get_recovery_time(row)
+    if incident.resolved_at is None:
+        return recovered_at
+    if recovered_at:
+        is_after_resolution = incident.marked_resolved_at and recovered_at > incident.marked_resolved_at
+        return recovered_at if is_after_resolution else min(recovered_at, incident.resolved_at)
+    observation = observations.load(incident, row.environment_id)
+    return None if observation.is_breached and observation.affected_at <= incident.resolved_at else incident.resolved_at
+
+
+def get_observed_incidents() -> QuerySet[Incident]:
+    """Return the open incidents, and those that were recently resolved during a breach."""
+    breach_path = Value("$.*.is_breached ? (@ == true)")
+    has_breach = Func(
+        F("recovery_observations"), breach_path, function="jsonb_path_exists", output_field=BooleanField()
+    )
+    is_recent = Q(resolved_at__gt=Now() - OBSERVATION_AFTER_RESOLUTION, merged_into=None)
+    return Incident.objects.active() | Incident.objects.filter(is_recent, has_breach)
+
+
+@periodic_task("record recoveries", interval_seconds=5, due=[get_observed_incidents])
+def record_recoveries() -> None:
+    incidents = get_observed_incidents().select_related("environment").prefetch_related("affected_environments")
+    process_batch(load_rows(incidents), _record_health_changes)
+
+
+def _record_health_changes(incidents: Sequence[Incident]) -> None:
+    """Read the health of all environments at once, and lock only the incidents for which it shows something new."""
+    environments = {environment for incident in incidents for environment in scope.get_environments(incident)}
+    healths = get_health_by_environment(environments)
+    for incident in incidents:
+        if any(_observe(row, healths[row.environment_id]) for row in scope.list_affected(incident)):
+            record_health(incident)
+
+
+@transaction.atomic
+def record_health(incident: Incident) -> Incident:
+    """Lock and return the incident, after storing and logging any recovery or relapse that its health now shows."""
+    incident = scope.lock(incident)
+    if incident.merged_into_id:
+        return incident
+    rows = scope.list_affected(incident)
+    healths = get_health_by_environment([row.environment for row in rows])
+    for row in rows:
+        if observation := _observe(row, healths[row.environment_id]):
+            is_relapse = get_recovery_time(row) is not None
+            observations.save(incident, row.environment_id, observation)
+            if is_relapse or observation.recovered_at:
+                kind = events.RELAPSED if is_relapse else events.RECOVERED
+                record_event(kind, row.environment, by=SYSTEM, incident=incident, environment=str(row.environment))
+    return incident
+
+
+def _observe(row: AffectedEnvironment, health: Health) -> Observation | None:
+    """Return the environment's new observation, or None if its health shows nothing new."""
+    stored = observations.load(row.incident, row.environment_id)
+    recovered_at = get_recovery_time(row)
+    if row.incident.resolved_at and _get_outage_end(row):
+        return None
+    if health.breaches and (recovered_at or not stored.is_breached):
+        now = database_now()
+        since = max(now - MAX_WINDOW, recovered_at or stored.affected_at)  # earlier failures are another outage's
+        has_failed_repeatedly = len(rounds.list_failure_times(row.environment, since, now)) >= MIN_FAILED_ROUNDS
+        has_other_breach = any(not breach.is_synthetic and breach.at > since for breach in health.breaches)
+        return Observation(now, is_breached=True) if has_failed_repeatedly or has_other_breach else None
+    if health.state != "in_order" or recovered_at:
+        return None
+    if stored.is_breached:
+        # A source that reported the breach and then fell silent has not reported a recovery.
+        is_unconfirmed = any(
+            not measurement.is_within_threshold and measurement.at > stored.affected_at - MAX_WINDOW
+            for measurement in health.measurements
+        )
+        return None if is_unconfirmed or _has_firing_alert(row) else Observation(stored.affected_at, database_now())
+    verified_at = _find_verified_fix(row, stored.affected_at)
+    return Observation(stored.affected_at, verified_at, is_inferred=True) if verified_at else None
+
+
+def _has_firing_alert(row: AffectedEnvironment) -> bool:
+    return get_firing_alerts(row.incident).filter(environment=row.environment_id).exists()
+
+
+def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datetime | None:
+    """Return when the environment was measured as healthy after a successful run, with no alert still firing.
+
+    Where no threshold was breached, being healthy is no evidence of a recovery on its own.
+    """
+    if row.incident.state == IncidentState.INVESTIGATING:  # no run has started
+        return None
+    runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
+    runs = runs.filter(finished_at__gt=affected_at).exclude(stages__state="failed")
+    fixed_at: datetime | None = runs.aggregate(at=Max("finished_at"))["at"]
+    if fixed_at is None or _has_firing_alert(row):
+        return None
+    alerts = row.incident.alerts.filter(environment=row.environment_id)
+    now = database_now()
+    alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
+    since = min(max(fixed_at, alerts_ended_at or fixed_at), now)
+    since = max([since, *rounds.list_failure_times(row.environment, since, now)])
+    clean_rounds = rounds.filter_measured(since).filter(environment=row.environment_id, failures=0)
+    return clean_rounds.order_by("at").values_list("at", flat=True).first() or now
+
+
+def withdraw(incident: Incident, environment_id: UUID, *, is_breached: bool = False) -> None:
+    """Record a user's or an alert's report that the environment is affected again. The incident must be locked."""
+    observations.save(incident, environment_id, Observation(database_now(), is_breached=is_breached))
+
+
+def withdraw_inferred(incident: Incident) -> None:
+    """Stop counting the runs so far as evidence of a recovery. The incident must be locked."""
+    for row in scope.list_affected(incident):
+        stored = observations.load(incident, row.environment_id)
+        is_measured = stored.is_breached or (stored.recovered_at and not stored.is_inferred)
+        if not is_measured and not row.recovered_at:
+            withdraw(incident, row.environment_id)
+
+
+def withdraw_on_reopening(incident: Incident) -> None:
+    """Withdraw each recovery, except users' marks while they leave at least one environment affected."""
+    if all(row.recovered_at for row in scope.list_affected(incident)):
+        incident.affected_environments.update(recovered_at=None)
+    for row in scope.list_affected(incident):
+        if not row.recovered_at:
+            withdraw(incident, row.environment_id)
+
+
+def merge_observations(duplicate: Incident, survivor: Incident, environment_id: UUID, *, is_shared: bool) -> None:
+    """Give the locked survivor the later recovery of the two, unless either was affected after that."""
+    sources = [duplicate, survivor] if is_shared else [duplicate]
+    stored = [observations.load(source, environment_id) for source in sources]
+    affected_at = max(observation.affected_at for observation in stored)
+    recovered_at = max(filter(None, (observation.recovered_at for observation in stored)), default=None)
+    is_inferred = any(observation.is_inferred and observation.recovered_at == recovered_at for observation in stored)
+    is_breached = any(
+        observation.is_breached and not source.resolved_at for source, observation in zip(sources, stored, strict=True)
+    )
+    observations.save(survivor, environment_id, Observation(affected_at, recovered_at, is_breached, is_inferred))

@@ -1,0 +1,1 @@
+"""Models for incidents and their search index."""

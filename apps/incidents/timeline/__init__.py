@@ -1,0 +1,1 @@
+"""An incident's timeline: its notes, attachments and live updates, and who may see each event."""

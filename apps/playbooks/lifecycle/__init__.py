@@ -1,0 +1,1 @@
+"""Drafts, reviews, publishes and retires playbooks."""

@@ -1,0 +1,271 @@
+"""Review before publishing: an approval request to the playbook's reviewers, or to those that a rule requires.
+
+A draft that weakens the approval requirements also needs one person who could approve a rollback. The draft is in
+review while the request is open. A rejection is a request for changes, described in its note.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from django.db.models import QuerySet
+from django.urls import reverse
+
+from apps.accounts.models import Person, Role
+from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS, SEE_INTERNAL
+from apps.approvals.control_changes import store_change
+from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
+from apps.approvals.outdated_requests import lock_rules_shared
+from apps.approvals.permissions import get_role_names
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.satisfiability import list_blockers
+from apps.approvals.rules.approvers import get_approvers, list_approver_roles
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
+from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
+from apps.approvals.rules.slots import ApprovalRequirement, join_names
+from apps.approvals.states import ApprovalState
+from apps.approvals.views.request_card import MAX_LISTED_ROLES, build_preview_card
+from apps.approvals.voters.slot_matching import require_other_approver
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.core.exceptions import ApplicationError
+from apps.playbooks.definition.weaker_approvals import find_weakening
+from apps.playbooks.library import get_definition
+from apps.playbooks.models import Playbook, Revision
+from apps.timeline.audit_log import System
+
+APPROVAL_KIND = "playbook.publish"
+SECOND_PERSON_ADVICE = "assign a required role to a second user."
+DEFAULT_RULE_NAME = "Playbook reviewers"
+DUE_MINUTES = 24 * 60
+EXPIRES_MINUTES = 7 * 24 * 60
+
+
+@dataclass(frozen=True)
+class OpenReview:
+    """A draft's open review request. `awaited` describes the roles whose approval is still missing."""
+
+    approval_request: ApprovalRequest
+    revision: Revision
+    awaited: str
+
+    @cached_property
+    def reviewer_names(self) -> list[str]:
+        """The names of the users who can give a missing approval. One query."""
+        missing_approvals = list_open_slots(self.approval_request)
+        accepts_any_role = any(not approval.roles for approval in missing_approvals)
+        accepted_roles = [role for approval in missing_approvals for role in approval.roles]
+        role_filter = [] if accepts_any_role else accepted_roles  # an empty list matches every role
+        voter_ids = [vote.person_id for vote in self.approval_request.votes.all()]
+        role_assignments = get_eligible_holdings(self.approval_request, role_filter).exclude(person__in=voter_ids)
+        return sorted(set(role_assignments.values_list("person__name", flat=True)))
+
+
+def request_review(revision: Revision, playbook: Playbook, *, by: Person | System) -> ApprovalRequest | None:
+    """Request approval to publish a draft revision.
+
+    Returns None if no approval is needed or SYSTEM publishes. The caller must hold the playbook's row lock. Raises
+    `ApplicationError` if a request is already open, there is no other eligible approver, or the draft weakens the
+    approval requirements and the other approvers were removed recently.
+    """
+    if isinstance(by, System):
+        return None
+    lock_rules_shared(playbook.organisation_id)
+    weakening = describe_weakening(revision, playbook)
+    if weakening and not _has_other_approver(by):
+        enforce_removal_cooldown(by)  # stops a user from removing the other approvers in order to publish alone
+    policy_decision = _evaluate_policy(revision, playbook, weakening, by)
+    if policy_decision.needs_no_approval:
+        return None
+    if get_open_requests(revision).exists():
+        raise ApplicationError("An approval request for this revision is already pending.", code="already_asked")
+    require_other_approver(
+        playbook.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_PERSON_ADVICE
+    )
+    approval_request = lifecycle.request_approval(
+        organisation=playbook.organisation,
+        kind=APPROVAL_KIND,
+        title=f"Publish revision {revision.number} of {playbook.name}"[:300],  # the column's max_length
+        url=reverse("playbooks:revision", args=[playbook.slug, revision.number]),
+        subject=revision,
+        requester=by,
+        content=get_approval_content(revision),
+        rule_reason=revision.comment[:300],
+        **policy_decision.as_request_kwargs(),
+    )
+    if weakening:  # mark the request, so that the other approvers are notified of the weaker requirements
+        store_change(approval_request, APPROVAL_KIND, arguments={})
+    return approval_request
+
+
+def preview_review(revision: Revision, *, by: Person) -> dict[str, object] | None:
+    """Return the approval card that publishing the draft would need, or None if it needs no approval."""
+    playbook = revision.playbook
+    policy_decision = _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by)
+    if policy_decision.needs_no_approval:
+        return None
+    unsaved_request = ApprovalRequest(
+        organisation_id=playbook.organisation_id,
+        requester=by,
+        rule=policy_decision.as_plan(),
+        required_permission=policy_decision.required_permission,
+    )
+    return build_preview_card(unsaved_request, list_blockers([unsaved_request], PUBLISH_PLAYBOOKS, "submit")[0])
+
+
+def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
+    """Decide who must approve publishing the draft, from the playbook's reviewers and the organisation's rules.
+
+    `weakening` describes how the draft relaxes the playbook's approval requirements. It is empty if it does not.
+    """
+    requirement: ApprovalRequirement = {"all_of": list_reviewer_roles(revision, playbook)}
+    # Weakening needs an extra approver, but only if there is one other than the publisher.
+    if weakening and _has_other_approver(by):
+        requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
+    is_requirement_empty = not any(requirement.values())
+    playbook_rule = SubjectPolicy(
+        DEFAULT_RULE_NAME,
+        requirement,
+        DUE_MINUTES,
+        EXPIRES_MINUTES,
+        fallback=is_requirement_empty,  # if it requires no one, any matching organisation rule replaces it
+        floor=True,  # it is a minimum, so a stricter organisation rule replaces it
+    )
+    return evaluate_policy(
+        playbook.organisation_id,
+        kind=APPROVAL_KIND,
+        procedure=playbook.slug,
+        otherwise=playbook_rule,
+        required_permission=SEE_INTERNAL,
+    )
+
+
+def _has_other_approver(by: Person) -> bool:
+    return get_approvers(by.organisation_id).exclude(pk=by.pk).exists()
+
+
+def describe_weakening(revision: Revision, playbook: Playbook) -> str:
+    """Describe how the draft weakens the approval requirements of the last published revision, or return ""."""
+    last_published = playbook.revisions.filter(state="published").order_by("-number").first()
+    current_definition = get_definition(last_published) if last_published else None
+    return find_weakening(get_definition(revision), current_definition, list_approver_roles(playbook.organisation_id))
+
+
+def find_reviewed_revision(approval_request: ApprovalRequest) -> Revision | None:
+    """Return the revision that the request is about, or None if it was edited or discarded since."""
+    revision = Revision.objects.select_related("playbook").filter(pk=approval_request.subject_id).first()
+    return revision if revision and is_unchanged(revision, approval_request) else None
+
+
+def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
+    """Return the facts shown to approvers."""
+    revision = find_reviewed_revision(approval_request)
+    weakening = describe_weakening(revision, revision.playbook) if revision else ""
+    facts = []
+    if reason := revision.comment if revision else approval_request.rule_reason:  # `rule_reason` may be truncated
+        facts.append(lifecycle.Fact("Reason", reason))
+    if weakening:
+        warning = f"This revision weakens the approval requirements: {weakening}."
+        facts.append(lifecycle.Fact("Approval requirements", warning))
+    return facts
+
+
+def list_reviewer_roles(revision: Revision, playbook: Playbook) -> list[str]:
+    """Return the reviewer roles of both the draft and the published revision, so that a draft cannot drop any."""
+    named_roles = list(get_definition(revision).reviewers)
+    if playbook.published:
+        named_roles.extend(get_definition(playbook.published).reviewers)
+    existing_roles = set(Role.objects.filter(organisation_id=playbook.organisation_id).values_list("slug", flat=True))
+    return [role for role in dict.fromkeys(named_roles) if role in existing_roles]
+
+
+def get_approval_content(revision: Revision) -> dict[str, object]:
+    """Return what approvers approve: this revision's content hash and comment."""
+    return {"revision": str(revision.pk), "content": revision.content_hash, "comment": revision.comment}
+
+
+def is_unchanged(revision: Revision, approval_request: ApprovalRequest) -> bool:
+    """Return True if the revision is exactly what the approval request asks to approve."""
+    return lifecycle.hash_content(get_approval_content(revision)) == approval_request.content_hash
+
+
+def require_unchanged(revision: Revision, approval_request: ApprovalRequest) -> None:
+    """Raise if the draft no longer matches the content hash of the approval request."""
+    if not is_unchanged(revision, approval_request):
+        raise lifecycle.StaleRequestError(
+            "The draft changed after approval was requested. Nothing was published. Request approval again."
+        )
+
+
+def get_open_requests(revision: Revision) -> QuerySet[ApprovalRequest]:
+    """Return the open approval request for a revision as a queryset, which may be empty."""
+    open_requests = ApprovalRequest.objects.filter(
+        organisation_id=revision.organisation_id, kind=APPROVAL_KIND, state=ApprovalState.OPEN
+    )
+    return open_requests.filter(subject_kind="revision", subject_id=str(revision.pk))
+
+
+def list_open_reviews(playbooks: Collection[Playbook]) -> list[OpenReview]:
+    """Return the open reviews of one organisation's playbooks, oldest revision first, in a fixed number of queries."""
+    if not playbooks:
+        return []
+    organisation_id = next(iter(playbooks)).organisation_id
+    open_requests = ApprovalRequest.objects.filter(
+        organisation_id=organisation_id, kind=APPROVAL_KIND, state=ApprovalState.OPEN
+    )
+    requests_by_revision = {
+        approval_request.subject_id: approval_request
+        for approval_request in open_requests.select_related("requester").prefetch_related("slots", "votes")
+    }
+    if not requests_by_revision:
+        return []
+    role_names = get_role_names(organisation_id)
+    revisions = Revision.objects.filter(pk__in=requests_by_revision, playbook__in=playbooks).order_by("number")
+    reviews = []
+    for revision in revisions.defer("content"):
+        approval_request = requests_by_revision[str(revision.pk)]
+        missing_approvals = list_open_slots(approval_request)
+        unique_role_labels = dict.fromkeys(_describe_slot(approval, role_names) for approval in missing_approvals)
+        awaited_roles = join_names(list(unique_role_labels), "and")
+        reviews.append(OpenReview(approval_request, revision, awaited_roles))
+    return reviews
+
+
+def _describe_slot(slot: ApproverSlot, role_names: Mapping[str, str]) -> str:
+    if len(slot.roles) > MAX_LISTED_ROLES:
+        return f"one of {len(slot.roles)} roles"
+    return join_names([role_names.get(role, role) for role in slot.roles], "or") or "any approver"
+
+
+def find_open_review(revision: Revision) -> OpenReview | None:
+    """Return the revision's open review, or None."""
+    reviews = list_open_reviews([revision.playbook]) if revision.state == "draft" else []
+    return next((review for review in reviews if review.revision.pk == revision.pk), None)
+
+
+def find_latest_request(revision: Revision) -> ApprovalRequest | None:
+    """Return the revision's most recent review request in any state, or None."""
+    approval_requests = ApprovalRequest.objects.filter(
+        organisation_id=revision.organisation_id, kind=APPROVAL_KIND, subject_id=str(revision.pk)
+    )
+    return approval_requests.order_by("-requested_at").first()
+
+
+def find_rejecting_vote(revision: Revision) -> Vote | None:
+    """Return the vote that last rejected the draft, unless review was requested again since."""
+    latest_request = find_latest_request(revision)
+    if latest_request is None or latest_request.state != ApprovalState.REJECTED:
+        return None
+    return latest_request.votes.filter(decision="reject").select_related("person").order_by("-pk").first()
+
+
+def lock_open_requests(revision: Revision) -> list[ApprovalRequest]:
+    """Lock the revision's open approval request. Call it before locking the playbook, the same order as voting."""
+    return list(get_open_requests(revision).select_for_update())
+
+
+def withdraw(approval_requests: list[ApprovalRequest], *, by: Person | System, reason: str) -> None:
+    """Void approval requests whose draft was changed or discarded."""
+    for approval_request in approval_requests:
+        lifecycle.void(approval_request, by=by, reason=reason)

@@ -1,0 +1,1 @@
+"""How freezes affect runs: which runs they block, and which deployments are exempt."""

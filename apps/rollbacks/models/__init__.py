@@ -1,0 +1,1 @@
+"""Models for runs and coordinated rollbacks, and the types of their stored JSON."""

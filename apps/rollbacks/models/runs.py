@@ -1,0 +1,477 @@
+"""Models for rollbacks: the approved plan, the run, its steps, change attempts and follow-up checks.
+
+Their invariants (step order, fencing, votes, freezes, final states) are enforced by the database triggers of migration
+0002, so application code cannot violate them.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from django.contrib.postgres.fields import ArrayField
+from django.db import models
+from django.db.models import Exists, Func, OuterRef, Q, Value
+from django.db.models.functions import Coalesce
+from django.urls import reverse
+
+from apps.accounts.permissions.visibility import filter_visible_to
+from apps.core.ids import new_id
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.stored_types import (
+    Finding,
+    Indicator,
+    StepBaseline,
+    StoredCheckStatus,
+    StoredEffect,
+    StoredHold,
+    StoredReading,
+)
+from apps.rollbacks.states import (
+    ACTIVE_STATES,
+    DONE_STEP_STATES,
+    EXCLUSIVE_STATES,
+    FINAL_STATES,
+    AttemptState,
+    ComparisonStatus,
+    RollbackState,
+    StageState,
+    StepApprovalState,
+    StepState,
+)
+from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
+
+if TYPE_CHECKING:
+    from apps.accounts.permissions.actors import Principal
+    from apps.deployments.models.services import Environment
+
+    T = TypeVar("T")
+    JSONOf = models.JSONField[T, T]
+
+
+class Plan(OrganisationRow):
+    """The immutable plan that approvers vote on, stored as canonical bytes. The database computes the hash.
+
+    If a person's data was erased from the bytes, `approved_hash` keeps the hash of the plan as it was approved.
+    """
+
+    canonical = models.BinaryField()
+    approved_hash = models.CharField(max_length=64, null=True, editable=False)
+    hash = models.GeneratedField(
+        expression=Coalesce(
+            "approved_hash", Func(Func("canonical", function="sha256"), Value("hex"), function="encode")
+        ),
+        output_field=models.CharField(max_length=64),
+        db_persist=True,
+    )
+    findings: JSONOf[list[Finding]] = models.JSONField(default=list)
+    planned_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["organisation", "id", "hash"], name="unique_plan_and_hash")]
+
+
+class RollbackQuerySet(models.QuerySet["Rollback"]):
+    def active(self) -> RollbackQuerySet:
+        """Rollbacks that were approved and have not ended."""
+        return self.filter(state__in=ACTIVE_STATES)
+
+    def latest_per_environment(self) -> RollbackQuerySet:
+        """Exclude runs superseded by a later run in the same environment that is active or has called a provider."""
+        later_runs = Rollback.objects.filter(
+            environment=OuterRef("environment"), approved_at__gt=OuterRef("approved_at")
+        )
+        is_active = Q(state__in=sorted(ACTIVE_STATES))
+        has_sent_request = Q(first_call_at__isnull=False)
+        successors = later_runs.filter(is_active | has_sent_request)
+        return self.exclude(Exists(successors))
+
+    def exclude_undecided_assistant_proposals(self) -> RollbackQuerySet:
+        """Exclude assistants' proposals on which no person has decided, so that they cannot hold up another run."""
+        undecided_states = [RollbackState.AWAITING_APPROVAL, RollbackState.EXPIRED]
+        return self.exclude(approval_request__via_assistant=True, state__in=undecided_states)
+
+    def first_per_group(self) -> RollbackQuerySet:
+        """Keep one of these runs for each coordinated rollback, to represent it in a list."""
+        earlier_members = self.filter(group=OuterRef("group"), number__lt=OuterRef("number"))
+        return self.filter(Q(group=None) | ~Exists(earlier_members))
+
+    def visible_to(self, person: Principal) -> RollbackQuerySet:
+        return cast(RollbackQuerySet, filter_visible_to(self, person))
+
+
+class Rollback(OrganisationRow):
+    """One run of a plan against one environment. `kind` is "rollback", or "forward" for a roll-forward.
+
+    A member of a coordinated rollback has a `group` and a `group_stage`. Once it is `reserved`, no other run can start
+    in its environment, even while it is still queued for its stage. The run of an unattended drill undoes its changes
+    before it ends, and can then succeed while `compensating`. `target` is only a stand-in unless the plan switches the
+    release.
+    """
+
+    number = models.PositiveIntegerField()
+    kind = models.CharField(max_length=12, default="rollback")
+    incident = TenantForeignKey("incidents.Incident", related_name="rollbacks")
+    service = TenantForeignKey("deployments.Service", related_name="rollbacks")
+    environment = TenantForeignKey("deployments.Environment", related_name="rollbacks")
+    revision = TenantForeignKey("playbooks.Revision", related_name="rollbacks")
+    target = TenantForeignKey("deployments.Deployment", related_name="+")
+    previous = TenantForeignKey("deployments.Deployment", null=True, related_name="+")
+    inputs = models.JSONField(default=dict)
+    requester = TenantForeignKey("accounts.Person", related_name="+")
+    plan = TenantForeignKey(Plan, related_name="rollbacks")
+    plan_hash = models.CharField(max_length=64)
+    approval_request = TenantForeignKey("approvals.ApprovalRequest", related_name="+", db_column="question_id")
+    state = models.CharField(max_length=20, choices=RollbackState, default=RollbackState.AWAITING_APPROVAL)
+    group = TenantForeignKey(RollbackGroup, null=True, related_name="members")
+    group_stage = models.PositiveSmallIntegerField(default=0, db_default=0)
+    reserved = models.BooleanField(default=False, db_default=False)
+    reason = models.TextField(blank=True)  # why it needs an operator, failed or was cancelled
+    fence = models.BigIntegerField(default=0)
+    lease_owner = models.CharField(max_length=200, blank=True)
+    lease_expires_at = models.DateTimeField(null=True)
+    lease_epoch = models.PositiveIntegerField(default=0)  # schema epoch of the lease owner
+    accepted_versions = models.JSONField(  # connection → version, for credentials replaced since planning
+        default=dict, db_default=Value({}, models.JSONField())
+    )
+    decisions = models.PositiveIntegerField(default=0, editable=False)  # operator writes, counted by Postgres
+    wake_at = models.DateTimeField(null=True)
+    pause_requested = models.BooleanField(default=False)
+    # The start of the current wait, and the total of earlier waits since the last attempt. See paused_runs.py.
+    paused_at = models.DateTimeField(null=True)
+    wait_duration = models.DurationField(default=timedelta(0), db_default=timedelta(0))
+    approval_renewed_at = models.DateTimeField(null=True)
+    cancel_requested = models.BooleanField(default=False)
+    compensating = models.BooleanField(default=False)
+    is_unattended_drill = models.BooleanField(default=False, db_default=False)
+    proposed_at = models.DateTimeField()
+    approved_at = models.DateTimeField(null=True)
+    first_call_at = models.DateTimeField(null=True)
+    finished_at = models.DateTimeField(null=True)
+    effects: JSONOf[list[StoredEffect] | None] = models.JSONField(null=True)  # read them with `get_effects`
+
+    objects = RollbackQuerySet.as_manager()
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["organisation", "number"], name="one_rollback_per_number"),
+            models.UniqueConstraint(
+                fields=["organisation", "environment"],
+                condition=Q(state__in=sorted(EXCLUSIVE_STATES)) | Q(state="queued", reserved=True),
+                name="one_active_rollback_per_environment",
+            ),
+            models.UniqueConstraint(
+                fields=["organisation", "environment"],
+                condition=Q(group__isnull=False) & ~Q(state__in=sorted(FINAL_STATES)),
+                name="one_group_per_environment",
+            ),
+            models.CheckConstraint(
+                condition=Q(group=None, group_stage=0, reserved=False) | Q(group__isnull=False, group_stage__gt=0),
+                name="only_group_members_have_a_stage",
+            ),
+            models.CheckConstraint(condition=Q(state__in=sorted(RollbackState.values)), name="rollback_state_is_valid"),
+        ]
+        indexes = [
+            models.Index(fields=["wake_at"], name="rollbacks_due", condition=Q(state__in=sorted(ACTIVE_STATES))),
+            models.Index(fields=["organisation", "-proposed_at", "-id"], name="rollbacks_newest_first"),
+            models.Index(fields=["organisation", "-approved_at", "-id"], name="rollbacks_last_approved_first"),
+        ]
+        ordering = ["-proposed_at"]
+
+    def __str__(self) -> str:
+        return self.reference
+
+    @property
+    def reference(self) -> str:
+        """The human-readable identifier, such as RB-7."""
+        return f"RB-{self.number}"
+
+    @property
+    def title(self) -> str:
+        return self.approval_request.title
+
+    @property
+    def group_or_self(self) -> RollbackGroup | Rollback:
+        """What a list shows for this run. Both types have a reference, title, state, URL and timestamps."""
+        return self.group or self
+
+    def get_absolute_url(self) -> str:
+        return reverse("rollbacks:detail", args=[self.pk])
+
+    def is_stale_in(self, environment: Environment) -> bool:
+        """Return whether the plan is outdated, because the release that it replaces (`previous`) has changed."""
+        # A rollback of only configuration or data keeps the release, so its target is the same as `previous`.
+        rolls_back_release = self.kind == "rollback" and self.target_id != self.previous_id
+        if rolls_back_release and environment.desired_id is not None:  # a rollout is in progress
+            release_to_replace = environment.rollback_source(self.target)  # the live or the incoming one
+            return release_to_replace != self.previous
+        return environment.live_id != self.previous_id
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether a later run in the same environment is active or has sent a request. One query."""
+        return not Rollback.objects.filter(pk=self.pk).latest_per_environment().exists()
+
+
+class Step(OrganisationRow):
+    """The execution state of one step of the plan."""
+
+    rollback = TenantForeignKey(Rollback, related_name="steps", db_index=False)
+    position = models.PositiveSmallIntegerField()
+    name = models.CharField(max_length=200)
+    kind = models.CharField(max_length=12)  # action, check, human, gate
+    role = models.CharField(max_length=20, blank=True)
+    provider = models.CharField(max_length=40, blank=True)
+    action = models.CharField(max_length=60, blank=True)
+    on_failure = models.CharField(max_length=12, default="halt")
+    typical_seconds = models.FloatField(default=0, db_column="usual_seconds")
+    timeout_seconds = models.FloatField(default=0, db_column="gives_up_seconds")
+    state = models.CharField(max_length=12, choices=StepState, default=StepState.PENDING)
+    started_at = models.DateTimeField(null=True)
+    applied_at = models.DateTimeField(null=True)
+    finished_at = models.DateTimeField(null=True)
+    message = models.TextField(blank=True)
+    cause = models.JSONField(null=True)  # the provider error that stopped it or its undo; see causes.py
+    indicators: JSONOf[dict[str, Indicator]] = models.JSONField(default=dict, db_column="lamps")
+    proof: JSONOf[list[StoredReading]] = models.JSONField(default=list)
+    baseline: JSONOf[StepBaseline] = models.JSONField(default=dict)
+    hold_progress: JSONOf[StoredHold | None] = models.JSONField(null=True, db_column="holding")
+    compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
+    undo_until = models.DateTimeField(null=True)  # deadline for verifying an accepted undo
+    max_attempts = models.PositiveSmallIntegerField(default=5)
+    # At the last Retry: the latest attempt number of each "kind:part", and the highest of them. Earlier versions
+    # stored only the highest.
+    reviewed_attempts = models.JSONField(null=True)
+    last_reviewed_attempt = models.PositiveSmallIntegerField(default=0, db_column="allowed_after")
+    agreement = models.CharField(
+        max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True
+    )  # see 0008
+    approval_request = TenantForeignKey(
+        "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
+    )  # its latest approval request
+
+    class Meta:
+        ordering = ["position"]
+        constraints = [
+            models.UniqueConstraint(fields=["rollback", "position"], name="one_step_per_position"),
+            models.CheckConstraint(condition=Q(state__in=sorted(StepState.values)), name="step_state_is_valid"),
+        ]
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the step succeeded or was skipped."""
+        return self.state in DONE_STEP_STATES
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the run may move past this step: it is done, or it failed with `on_failure` set to "continue"."""
+        return self.is_done or (self.state == StepState.FAILED and self.on_failure == "continue")
+
+    @property
+    def is_conclusive(self) -> bool:
+        """Whether the step's success makes a manual check unnecessary."""
+        is_row_count_check = "before" in self.baseline
+        has_counts_from_before_release = "released" in self.baseline
+        return not is_row_count_check or has_counts_from_before_release
+
+
+class FollowUpStage(OrganisationRow):
+    """A period after a run in which the plan's follow-up checks are run."""
+
+    rollback = TenantForeignKey(Rollback, related_name="stages", db_index=False)
+    position = models.PositiveSmallIntegerField()
+    title = models.CharField(max_length=200)
+    checks = models.JSONField(default=list)  # as defined in the approved plan
+    begins_at = models.DateTimeField()
+    ends_at = models.DateTimeField()
+    state = models.CharField(max_length=12, choices=StageState, default=StageState.WAITING)
+    results: JSONOf[dict[str, StoredCheckStatus]] = models.JSONField(default=dict, db_column="seen")  # by check name
+    message = models.TextField(blank=True)
+    wake_at = models.DateTimeField(null=True)
+    finished_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "rollbacks_stage"
+        ordering = ["position"]
+        constraints = [
+            models.UniqueConstraint(fields=["rollback", "position"], name="one_stage_per_position"),
+            models.CheckConstraint(
+                condition=Q(state__in=sorted(StageState.values)), name="follow_up_stage_state_is_valid"
+            ),
+        ]
+        indexes = [models.Index(fields=["wake_at"], name="stages_due", condition=Q(finished_at=None))]
+
+    def ended_before(self, timestamp: datetime | None) -> bool:
+        return bool(timestamp and self.finished_at and self.finished_at < timestamp)
+
+
+class Attempt(FrequentRow):
+    """One request to a provider, written before it is sent and closed with its outcome. Never deleted."""
+
+    organisation = CachedColumnForeignKey(
+        "accounts.Organisation", on_delete=models.PROTECT, related_name="attempts", db_index=False, db_constraint=False
+    )
+    rollback = TenantForeignKey(Rollback, related_name="attempts")
+    step = TenantForeignKey(Step, related_name="attempts", db_index=False)
+    position = models.PositiveSmallIntegerField()
+    kind = models.CharField(max_length=12, default="apply")
+    part = models.CharField(max_length=200, blank=True)
+    number = models.PositiveSmallIntegerField()
+    fence = models.BigIntegerField()
+    owner = models.CharField(max_length=200, blank=True)  # the process that may send it
+    idempotency_key = models.CharField(max_length=64)
+    request_digest = models.CharField(max_length=64)
+    baseline = models.JSONField(default=dict)
+    state = models.CharField(max_length=24, choices=AttemptState, default=AttemptState.IN_FLIGHT)
+    intended_at = models.DateTimeField()
+    send_before = models.DateTimeField()  # send deadline; reconciliation waits for it
+    sent_at = models.DateTimeField(null=True)
+    finished_at = models.DateTimeField(null=True)
+    status = models.PositiveSmallIntegerField(null=True)
+    message = models.TextField(blank=True)  # describes the provider's response
+    cause = models.JSONField(null=True)  # null if it was accepted; see causes.py
+    verdict = models.TextField(blank=True, default="", db_default="")  # what reconciliation concluded
+    retryable = models.BooleanField(default=False)
+    needs_operator = models.BooleanField(default=False)
+    retry_at = models.DateTimeField(null=True)
+    evidence = models.JSONField(default=dict)
+
+    class Meta:
+        ordering = ["position", "kind", "part", "number"]
+        constraints = [
+            models.UniqueConstraint(fields=["step", "kind", "part", "number"], name="one_attempt_per_number"),
+            models.UniqueConstraint(
+                fields=["rollback"],
+                condition=Q(state__in=["in_flight", "ambiguous"]),
+                name="one_open_attempt",
+            ),
+            models.UniqueConstraint(
+                fields=["step", "kind", "part"],
+                condition=Q(state__in=["succeeded", "reconciled_applied"]),
+                name="one_applied_attempt_per_step_part",
+            ),
+        ]
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the call changed something before it failed."""
+        return bool(self.evidence.get("partial"))
+
+
+class AttemptEvidence(OrganisationRow):
+    """A result that arrived too late to close its attempt. Append-only, so it needs no fencing token."""
+
+    attempt = TenantForeignKey(Attempt, related_name="late_evidence")
+    at = models.DateTimeField(auto_now_add=True)
+    outcome = models.CharField(max_length=16)
+    message = models.TextField(blank=True)
+    details = models.JSONField(default=dict)
+
+
+class LogLine(FrequentRow):
+    """A numbered line of the run's log of requests, responses and observations, without secrets."""
+
+    rollback = TenantForeignKey(Rollback, related_name="log_lines", db_index=False)
+    number = models.PositiveIntegerField()
+    position = models.PositiveSmallIntegerField()
+    at = models.DateTimeField()
+    direction = models.CharField(max_length=4, blank=True)  # → request, ← response, or empty
+    text = models.TextField()
+
+    class Meta:
+        ordering = ["number"]
+        constraints = [models.UniqueConstraint(fields=["rollback", "number"], name="one_log_line_per_number")]
+
+
+class RowCount(OrganisationRow):
+    """Row counts of a production database at one time. `counts` is null while counting or if no result came back."""
+
+    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
+    query_key = models.CharField(max_length=120, db_column="question")  # identifies the connection and the query
+    counts = models.JSONField(null=True)
+    counted_at = models.DateTimeField()
+    next_at = models.DateTimeField()
+
+    class Meta:
+        indexes = [models.Index(fields=["environment", "query_key", "-counted_at"], name="row_counts_newest_first")]
+
+
+class Comparison(OrganisationRow):
+    """The commits between two commits of a service, fetched from its repository in the background. See `commits`.
+
+    `result` is a serialized `CommitComparison`, which never changes once it is stored. `environment` is where it was
+    last requested, and supplies the connection. `next_attempt_at` is null when no further attempt is planned.
+    """
+
+    service = TenantForeignKey("deployments.Service", related_name="+", on_delete=models.CASCADE, db_index=False)
+    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
+    live_commit = models.CharField(max_length=64)
+    target_commit = models.CharField(max_length=64)
+    status = models.CharField(max_length=16, choices=ComparisonStatus, default=ComparisonStatus.LOADING)
+    result = models.JSONField(null=True)
+    error = models.TextField(blank=True)
+    attempt_count = models.PositiveSmallIntegerField(default=0)
+    requested_at = models.DateTimeField()
+    next_attempt_at = models.DateTimeField(null=True)
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(
+                fields=["service", "live_commit", "target_commit"], name="one_comparison_per_commit_pair"
+            )
+        ]
+        indexes = [
+            models.Index(fields=["next_attempt_at"], name="comparisons_due", condition=Q(next_attempt_at__isnull=False))
+        ]
+
+
+class Worker(models.Model):
+    """A live worker process, with its heartbeat, schema epoch and latest self-test.
+
+    The lease columns mirror those of `Rollback`: the self-test leases this row with the statements that lease a run.
+    """
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    owner = models.CharField(max_length=200, unique=True)
+    started_at = models.DateTimeField()
+    heartbeat_at = models.DateTimeField(db_column="beat_at")
+    schema_epoch = models.PositiveIntegerField(default=1)
+    details = models.JSONField(default=dict)
+    fence = models.BigIntegerField(db_default=0)
+    lease_owner = models.CharField(max_length=200, blank=True, db_default="")
+    lease_expires_at = models.DateTimeField(null=True)
+    lease_epoch = models.PositiveIntegerField(db_default=0)
+    wake_at = models.DateTimeField(null=True)
+    self_test_passed_at = models.DateTimeField(null=True)
+    self_test_failure = models.CharField(max_length=32, blank=True, db_default="")  # a `WorkerStatus`; empty if passed
+    self_test_padding = models.BinaryField(null=True)  # written and cleared to detect a full disk
+
+    def __str__(self) -> str:
+        return self.owner
+
+
+class DatabaseIdentity(models.Model):
+    """Singleton: the Postgres cluster and timeline that a worker last observed. Used to detect a restore."""
+
+    fingerprint = models.CharField(max_length=80, db_column="stands_on")
+
+    class Meta:
+        db_table = "rollbacks_ground"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="database_identity_is_singleton")]
+
+    def __str__(self) -> str:
+        return self.fingerprint
+
+
+class KnownKeys(models.Model):
+    """Singleton: fingerprints of the keys used with this database, and the instance name used in cookies."""
+
+    secret_key = models.CharField(max_length=64)
+    encryption_keys: Any = ArrayField(models.CharField(max_length=64))  # every key ever used, latest first
+    instance = models.TextField()
+
+    class Meta:
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="known_keys_is_singleton")]
+
+    def __str__(self) -> str:
+        return self.instance

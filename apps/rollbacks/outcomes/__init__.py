@@ -1,0 +1,1 @@
+"""What a run changed: its effects, lost data and commits."""

@@ -1,0 +1,142 @@
+"""The data loss that a run caused: those of the approved losses whose steps ran, or may have run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from django.db.models import Case, Exists, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
+
+from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.rollbacks.models.runs import Plan, Rollback, Step
+from apps.rollbacks.outcomes.changes import CHANGING_KINDS, Outcome, get_changes
+from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
+from apps.rollbacks.states import StepState
+from rollback_portal.sdk.contract import Risk
+
+HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
+PLAN_TEXT = Func("canonical", Value("UTF8"), function="convert_from", output_field=TextField())
+HAS_SCHEMA_RISK = Exists(
+    Plan.objects.alias(text=PLAN_TEXT).filter(pk=OuterRef("plan_id"), text__contains='"schema_risk":')
+)
+
+
+@dataclass(frozen=True)
+class LossStatus:
+    """An approved data loss, and whether the run has caused it or may have."""
+
+    text: str
+    is_confirmed: bool
+    is_possible: bool
+
+
+def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Load what `get_losses` needs to tell which of each run's planned data losses happened.
+
+    A run is incomplete if a step did not succeed or was undone. Only such a run can have avoided a planned loss, so
+    only for those are the plan (`loss_plan`) and the steps (`loss_steps`) loaded. A plan with a schema risk is too.
+    """
+    plan_document = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
+    incomplete_run_steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(
+        rollback__approval_request__losses=[]
+    )
+    needs_plan = HAS_PLANNED_LOSS & Q(_is_incomplete("pk") | HAS_SCHEMA_RISK)
+    return (
+        runs.select_related("approval_request")
+        .annotate(loss_plan=Case(When(needs_plan, then=plan_document)))
+        .prefetch_related(Prefetch("steps", incomplete_run_steps.prefetch_related("attempts"), to_attr="loss_steps"))
+    )
+
+
+def get_losses(run: Any) -> list[str]:
+    """Return the data losses of a run loaded with `prefetch_loss_data`. Uncertain ones are marked as unconfirmed."""
+    if run.loss_plan is None:
+        return list(run.approval_request.losses)
+    plan = parse_plan(run.loss_plan)
+    if not run.loss_steps:  # every step took effect
+        return list_planned_losses(plan)
+    losses = []
+    for loss in list_loss_statuses(run.loss_steps, plan):
+        if loss.is_confirmed:
+            losses.append(loss.text)
+        elif loss.is_possible:
+            losses.append(f"{loss.text.rstrip('.')} (unconfirmed)")
+    return losses
+
+
+def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Add the boolean alias `lost_data`, which is true if a run caused, or may have caused, its planned data loss.
+
+    A run with unsuccessful or undone steps may have avoided the loss. Those runs are loaded now and checked in Python.
+    """
+    uncertain = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk") | HAS_SCHEMA_RISK)
+    uncertain = uncertain.only("organisation", "approval_request__losses")
+    lossless_ids = [run.pk for run in prefetch_loss_data(uncertain) if not get_losses(run)]
+    has_lost_data = HAS_PLANNED_LOSS & ~Q(pk__in=lossless_ids)
+    return runs.alias(lost_data=Case(When(has_lost_data, then=True), default=False))
+
+
+def list_planned_losses(plan: PlanDocument) -> list[str]:
+    """Omit the warning that the target may not fit the schema. Approvers accept it like a loss, but nothing is lost."""
+    return [loss for loss in plan["losses"] if loss != plan.get("schema_risk")]
+
+
+def list_planned_risks(plan: PlanDocument) -> list[str]:
+    """Return what approvers accept besides `list_planned_losses`: the schema warning and the steps' risks."""
+    return [risk for risk in (plan.get("schema_risk"), *plan.get("risks", ())) if risk]
+
+
+def _is_incomplete(run_field: str) -> Exists:
+    """Return a condition that is true if a changing step of the run did not succeed or was undone."""
+    steps = Step.objects.filter(rollback_id=OuterRef(run_field), kind__in=CHANGING_KINDS)
+    steps = steps.exclude(role__in=sorted(MESSAGE_ROLES))
+    return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
+
+
+def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossStatus]:
+    """Return, for each data loss that the plan predicts, whether the run has caused it or may have.
+
+    The sets below hold step positions. The steps' attempts should be prefetched.
+    """
+    effects = {change.position: change.effect for change in get_changes(steps, plan)}
+    completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
+    may_have_run = completed | {position for position, effect in effects.items() if effect != Outcome.UNCHANGED}
+    undone = {step.position for step in steps if step.compensated}
+
+    main_positions = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)}
+    if not main_positions:
+        main_positions = set(effects)  # every step that can change something
+
+    losses = []
+    for loss in list_planned_losses(plan):
+        causing_positions = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
+        if causing_positions:  # these steps declare the loss, so any one of them completing confirms it
+            is_confirmed = any(position in completed for position in causing_positions)
+        else:
+            # The cause is an unknown one of the main steps, such as replacing the release or restoring the database,
+            # so the loss is certain only if all of them completed and none was undone.
+            causing_positions = main_positions
+            is_confirmed = all(position in completed and position not in undone for position in causing_positions)
+        is_possible = any(position in may_have_run for position in causing_positions)
+        losses.append(LossStatus(loss, is_confirmed, is_possible=is_confirmed or is_possible))
+    return losses
+
+
+def get_loss_window_start(rollback: Rollback) -> datetime | None:
+    """Return when the oldest release that the rollback reverts was deployed, or None if that is unknown."""
+    if rollback.kind != "rollback" or rollback.previous is None:
+        return None
+    reverted = rollback.environment.deployments.filter(
+        deployed_at__gt=rollback.target.deployed_at, deployed_at__lte=rollback.previous.deployed_at
+    )
+    return reverted.order_by("deployed_at").values_list("deployed_at", flat=True).first()
+
+
+def _is_main_step(entry: StepSpec) -> bool:
+    """Return True if the step replaces the release, is destructive, is manual or acts on the database."""
+    replaces_release = entry.get("serves_traffic") or entry.get("changes_release")
+    is_destructive = entry.get("risk") == Risk.DESTRUCTIVE
+    return bool(replaces_release or is_destructive or entry["kind"] == "human" or entry.get("role") == "database")

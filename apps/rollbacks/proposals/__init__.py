@@ -1,0 +1,1 @@
+"""Proposes a rollback, and declares its incident if there is none."""

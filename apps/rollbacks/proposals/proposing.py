@@ -1,0 +1,488 @@
+"""Proposing and replanning a rollback: read provider state, store the plan and request approval.
+
+`prepare` calls providers and must run outside a transaction; `propose` and `replan` only write to the database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import nullcontext
+from dataclasses import replace
+from typing import NamedTuple
+from uuid import UUID
+
+from django.db import connection, transaction
+from django.urls import reverse
+
+from apps.accounts.models import Person
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.outdated_requests import require_current_decision
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.vote_consumption import translate_vote_errors
+from apps.approvals.states import ApprovalState
+from apps.core.clock import database_now
+from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.ids import new_id
+from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.services.archive_guard import require_active
+from apps.incidents.impact import scope
+from apps.incidents.models.incidents import Incident
+from apps.playbooks.definition.drill_dates import can_run_in
+from apps.playbooks.file_format.inputs import validate_inputs
+from apps.playbooks.library import get_definition
+from apps.playbooks.models import Revision
+from apps.releases.targets.candidates import resolve_target
+from apps.releases.tracking import host_polling
+from apps.rollbacks import checklists, events, paused_runs, permissions
+from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Plan, Rollback, Step
+from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
+from apps.rollbacks.planning.plan_types import load_plan, parse_plan
+from apps.rollbacks.planning.planner import build_plan
+from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
+from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
+from apps.rollbacks.planning.target_check import require_reason_for_verdict
+from apps.rollbacks.planning.title import build_title
+from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.transitions import record_run_event
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.web import double_submit
+
+
+class PreparedProposal(NamedTuple):
+    """A proposal and the plan that was built for it, neither of them stored yet."""
+
+    proposal_input: ProposalInput
+    draft: PlanDraft
+
+
+def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
+    """Return the deployment in `incident.environment` that `target_ref` names, by default one from before the incident.
+
+    If the playbook does not switch releases, return the live one. Raises `InvalidInputError` unless one matches.
+    """
+    definition = get_definition(revision)
+    environment = incident.environment
+    if environment.live and not needs_target(definition, environment):
+        return environment.live
+    target = resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
+    if not target_ref:
+        require_matching_default(incident, target)
+    return target
+
+
+def prepare(
+    incident: Incident,
+    *,
+    by: Person,
+    revision: Revision,
+    target: Deployment,
+    inputs: Mapping[str, object],
+    environment: Environment | None = None,
+    rollback_id: UUID | None = None,
+    automatic: bool = False,
+    is_unattended_drill: bool = False,
+    runs_custom_reads: bool = True,
+    repair_schema: bool = False,
+    reason: str = "",
+) -> PreparedProposal:
+    """Build the plan for a proposal. Calls providers (read-only), so it must run outside a transaction.
+
+    `reason` justifies a target that was rolled back or is known bad. `runs_custom_reads` lets planning run queries
+    and requests that a user wrote. Raises `ForbiddenError`, `ApplicationError` or `InvalidInputError`.
+    """
+    environment = environment or incident.environment
+    permissions.may_propose(by, environment).raise_if_denied()
+    proposal_input = build_input(
+        incident, by=by, revision=revision, target=target, environment=environment, reason=reason
+    )
+    proposal_input = replace(
+        proposal_input,
+        inputs=validate_inputs(proposal_input.definition, inputs),
+        rollback_id=rollback_id or proposal_input.rollback_id,
+        automatic=automatic,
+        is_unattended_drill=is_unattended_drill,
+        runs_custom_reads=runs_custom_reads,
+        repair_schema=repair_schema,
+    )
+    draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
+    if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
+        recent_changes = list_recent_changes(scope.focus_on(incident, environment))
+        suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
+        # An unavailable runner comes first, because it stops any plan.
+        findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
+        draft = replace(draft, findings=findings)
+    return PreparedProposal(proposal_input, draft)
+
+
+def build_input(
+    incident: Incident,
+    *,
+    by: Person,
+    revision: Revision,
+    target: Deployment,
+    environment: Environment,
+    reason: str = "",
+) -> ProposalInput:
+    """Check that the playbook and target can be used, and return what the planner needs except the playbook's inputs.
+
+    Does not check permissions. Raises `ApplicationError`.
+    """
+    require_active(environment)
+    definition = get_definition(revision)
+    if incident.resolved_at and definition.kind == "rollback":
+        raise ApplicationError(
+            f"{incident.reference} is resolved. Declare a new incident to roll back.", state=incident.state
+        )
+    if not can_run_in(definition, environment.kind):
+        raise ApplicationError(
+            f"“{definition.name}” is for drills only and cannot run in {environment}, a production "
+            "environment. Nothing was changed."
+        )
+    if target.environment_id != environment.pk:
+        raise InvalidInputError(
+            "The target release belongs to a different environment.", field="target", code="unknown_reference"
+        )
+
+    # The run replaces the live release, except that a rollback may instead replace one that is still rolling out.
+    replaced_release = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
+    has_target = needs_target(definition, environment)
+    if environment.live and not has_target:
+        target = environment.live
+        replaced_release = environment.live
+    elif replaced_release == target:
+        raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
+    reason = " ".join(reason.split())[:500]
+    if has_target:
+        require_reason_for_verdict(target, reason, by=by)  # a target that was rolled back or is known bad needs one
+    return ProposalInput(
+        incident,
+        environment,
+        target,
+        replaced_release,
+        revision,
+        definition,
+        inputs={},
+        requester=by,
+        rollback_id=new_id(),
+        reason=reason,
+    )
+
+
+def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
+    """Raise `ApplicationError` if too few people can approve the run's start or one of its steps. Return the draft.
+
+    An emergency override (break-glass) can replace the approval of the start. If allowed, the draft gets a warning.
+    So it does if unreviewed changes decide the approvers, because those must never prevent a proposal.
+    """
+    blockers = get_approval_blockers(
+        proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
+    )
+    break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
+    step_blocker = blockers.step  # each blocker is an explanation, or "" if there are enough approvers
+    awaits_review = draft.policy_decision.awaits_review
+    start_blocker = "" if break_glass_allowed or awaits_review else blockers.start
+    if reason := step_blocker or start_blocker:
+        if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
+            reason = f"{reason} {draft.policy_decision.explanation}"
+        raise ApplicationError(
+            f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
+        )
+    warning = build_approval_warning(draft.policy_decision, blockers.start)
+    return replace(draft, findings=[*draft.findings, warning]) if warning else draft
+
+
+@transaction.atomic
+def propose(
+    proposal_input: ProposalInput,
+    draft: PlanDraft,
+    *,
+    review_first: bool = False,
+    causes: Mapping[str, str] | None = None,
+    group: RollbackGroup | None = None,
+    group_stage: int = 0,
+) -> Rollback:
+    """Store the plan, create its run and request approval. The run is queued if the request is granted immediately.
+
+    - `review_first` prevents that immediate start, so that the proposer can read the plan first.
+    - `causes` maps the IDs of the people who triggered an automatic proposal to what they did, such as "reported it".
+    - `group` is the coordinated rollback that the run joins at `group_stage`. Its runs are approved together.
+    """
+    incident = proposal_input.incident
+    requester = proposal_input.requester
+    require_active(proposal_input.environment)
+    require_current_decision(draft.policy_decision, requester.organisation)
+    scope.add_environments(incident, [proposal_input.environment], by=SYSTEM if proposal_input.automatic else requester)
+
+    stored_plan = _store_plan(proposal_input, draft)
+    title = _build_title(proposal_input, draft)
+    approval_request = _request_approval(
+        proposal_input,
+        draft,
+        stored_plan,
+        title,
+        wait_for_start=review_first or _requires_explicit_start(proposal_input, draft),
+        causes=causes,
+        group=group,
+    )
+
+    now = database_now()
+    auto_start = approval_request.state == ApprovalState.GRANTED
+    rollback = Rollback(
+        id=proposal_input.rollback_id,
+        organisation_id=requester.organisation_id,
+        number=_allocate_number(requester.organisation_id),
+        kind=str(proposal_input.definition.kind),
+        incident=incident,
+        service_id=proposal_input.environment.service_id,
+        environment=proposal_input.environment,
+        revision=proposal_input.revision,
+        target=proposal_input.target,
+        previous=proposal_input.previous,
+        inputs=dict(proposal_input.inputs),
+        requester=requester,
+        plan=stored_plan,
+        plan_hash=stored_plan.hash,
+        approval_request=approval_request,
+        group=group,
+        group_stage=group_stage,
+        is_unattended_drill=proposal_input.is_unattended_drill,
+        state=RollbackState.QUEUED if auto_start else RollbackState.AWAITING_APPROVAL,
+        proposed_at=now,
+        approved_at=now if auto_start else None,
+        wake_at=now,
+    )
+    _insert(rollback)
+    _create_steps(rollback, draft)
+    checklists.open_checklists(rollback, "before")  # those to complete before the run
+    _record_proposal(rollback, proposal_input, draft)
+    if auto_start:
+        begin_or_enqueue(rollback, requester)
+    return rollback
+
+
+def _insert(rollback: Rollback) -> None:
+    """Insert the run. Postgres checks one that is queued at once against the baseline, which may have just changed."""
+    with translate_vote_errors(rollback.approval_request) if rollback.approved_at else nullcontext():
+        rollback.save(force_insert=True)
+
+
+def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> None:
+    incident = proposal_input.incident
+    requester = proposal_input.requester
+    title = rollback.title
+    actor = SYSTEM if proposal_input.automatic else requester
+    record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
+    if rollback.approved_at:  # the approval rule required no votes
+        rule = f"“{draft.policy_decision.name}”"
+        record_event(events.AUTHORISED, rollback, by=requester, incident=incident, title=title, rule=rule)
+
+
+@transaction.atomic
+def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
+    """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
+    window_start = double_submit.lock_submissions(proposal_input.requester)
+    recent_runs = Rollback.objects.filter(requester=proposal_input.requester, proposed_at__gt=window_start)
+    duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
+        group=None,
+        incident=proposal_input.incident,
+        environment=proposal_input.environment,
+        target=proposal_input.target,
+        revision=proposal_input.revision,
+        inputs=dict(proposal_input.inputs),
+    )
+    for duplicate in duplicates:
+        if load_plan(duplicate).get("repair_schema", False) == proposal_input.repair_schema:
+            return duplicate
+    return propose(proposal_input, draft, review_first=True)
+
+
+@transaction.atomic
+def replan(
+    rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft, *, group: RollbackGroup | None = None
+) -> Rollback:
+    """Replace the plan with a new one. Creates a new approval request and voids the existing votes.
+
+    A member of a coordinated rollback can be replanned only with the others. The caller then passes `group`.
+    """
+    if rollback.group_id and group is None:
+        raise ApplicationError(
+            f"{rollback.reference} is part of a coordinated rollback. Update all of its plans together.",
+            code="group_member",
+            group=str(rollback.group_id),
+        )
+    if proposal_input.requester.pk == rollback.requester_id:  # keep the record that their AI assistant proposed it
+        proposal_input = replace(proposal_input, via_assistant=rollback.approval_request.via_assistant)
+    has_approval_expired = proposal_input.rollback_id != rollback.pk  # `prepare_replan` then plans a new run
+    if has_approval_expired:
+        return _cancel_and_repropose(rollback, proposal_input, draft)
+
+    rollback = lock_with_approval_request(rollback)
+    requester = proposal_input.requester
+    require_current_decision(draft.policy_decision, requester.organisation)
+    _require_can_replan(rollback, requester)
+
+    title = _build_title(proposal_input, draft)
+    lifecycle.void(rollback.approval_request, by=requester, reason="the plan was updated")
+    stored_plan = _store_plan(proposal_input, draft)
+    # No `causes` are passed, so the people who triggered an automatic proposal may approve the new plan.
+    rollback.approval_request = _request_approval(
+        proposal_input, draft, stored_plan, title, wait_for_start=True, group=group
+    )
+    rollback.plan = stored_plan
+    rollback.plan_hash = stored_plan.hash
+    rollback.previous = proposal_input.previous
+    rollback.inputs = dict(proposal_input.inputs)
+    rollback.save(update_fields=["plan", "plan_hash", "approval_request", "previous", "inputs"])
+    rollback.steps.all().delete()
+    _create_steps(rollback, draft)
+    record_run_event(events.REPLANNED, rollback, by=requester, title=title, plan_hash=stored_plan.hash)
+    return rollback
+
+
+def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
+    """Cancel a run whose approval expired before it changed anything, and propose it again."""
+    locked_run = lock_with_approval_request(rollback)
+    if not paused_runs.is_approval_expired(locked_run):
+        raise ApplicationError(
+            f"The state of {rollback.reference} has changed, so the plan was not updated. Reload the page."
+        )
+    cancel(rollback, by=proposal_input.requester, reason="The approval expired. Replaced by a new proposal.")
+    return propose(proposal_input, draft, review_first=True)  # never start before the requester has read the new plan
+
+
+def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
+    """Build a new plan from the same inputs. Calls providers, so it must run outside a transaction."""
+    permissions.may_propose(by, rollback).raise_if_denied()
+    approval_expired = paused_runs.is_approval_expired(rollback)
+    if not approval_expired:  # an expired run is replaced by a new one, so its state and requester do not matter
+        _require_can_replan(rollback, by)
+    if bad_target_warning := describe_new_verdict(rollback):  # the target was found to be faulty after planning
+        raise ApplicationError(
+            f"{bad_target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state
+        )
+    environment = host_polling.poll_now(rollback.environment)  # refreshes which release is live
+    plan = load_plan(rollback)
+    return prepare(
+        rollback.incident,
+        by=by,
+        revision=rollback.revision,
+        target=rollback.target,
+        inputs=rollback.inputs,
+        environment=environment,
+        reason=plan.get("chosen_because", ""),
+        repair_schema=plan.get("repair_schema", False),
+        rollback_id=None if approval_expired else rollback.pk,
+    )
+
+
+def _build_title(proposal_input: ProposalInput, draft: PlanDraft) -> str:
+    zone = get_organisation_time_zone(proposal_input.requester.organisation)
+    plan = parse_plan(draft.canonical)
+    return build_title(plan, proposal_input.definition.name, zone, str(proposal_input.environment)).full
+
+
+def _require_can_replan(rollback: Rollback, by: Person) -> None:
+    """Raise `ForbiddenError`, or `ApplicationError` if the run is already decided or `by` is not its requester."""
+    permissions.may_propose(by, rollback).raise_if_denied()
+    if rollback.state != RollbackState.AWAITING_APPROVAL:
+        raise ApplicationError(
+            f"The plan for {rollback.reference} cannot be updated in state “{rollback.get_state_display()}”.",
+            state=rollback.state,
+        )
+    if by.pk != rollback.requester_id:
+        raise ApplicationError(
+            "Only the requester can update this plan. Propose a new rollback instead.",
+            code="not_requester",
+            state=rollback.state,
+        )
+
+
+def _store_plan(proposal_input: ProposalInput, draft: PlanDraft) -> Plan:
+    stored_plan = Plan.objects.create(
+        organisation_id=proposal_input.requester.organisation_id,
+        canonical=draft.canonical,
+        findings=list(draft.findings),
+    )
+    stored_plan.refresh_from_db(fields=["hash"])  # computed by the database
+    return stored_plan
+
+
+def _requires_explicit_start(proposal_input: ProposalInput, draft: PlanDraft) -> bool:
+    """Return True if starting the run counts as an approval, even when no other approver is required."""
+    needs_acceptance = bool(draft.losses or draft.risks or draft.confirm)
+    return proposal_input.automatic or draft.policy_decision.situation.changes_production or needs_acceptance
+
+
+def _request_approval(
+    proposal_input: ProposalInput,
+    draft: PlanDraft,
+    stored_plan: Plan,
+    title: str,
+    *,
+    wait_for_start: bool,
+    causes: Mapping[str, str] | None = None,
+    group: RollbackGroup | None = None,
+) -> ApprovalRequest:
+    """Request approval to start the plan.
+
+    `causes` maps the people who triggered an automatic proposal to what they did. They cannot be its only approvers.
+    """
+    return lifecycle.request_approval(
+        organisation=proposal_input.requester.organisation,
+        kind=START_APPROVAL_KIND,
+        title=title,
+        url=group.get_absolute_url() if group else reverse("rollbacks:detail", args=[proposal_input.rollback_id]),
+        subject=stored_plan,
+        requester=proposal_input.requester,
+        content=draft.canonical,
+        incident=proposal_input.incident,
+        environment=proposal_input.environment,
+        losses=draft.losses,
+        risks=draft.risks,
+        confirm=draft.confirm,  # text that approvers must type
+        rule_reason=draft.policy_decision.explanation[:300],
+        by=SYSTEM if proposal_input.automatic else None,  # the audit log's actor; None means the requester
+        waits=wait_for_start or group is not None,  # stay open until someone starts it, even if no votes are needed
+        joint=group.joint_approval if group else None,
+        via_assistant=proposal_input.via_assistant,
+        causes=causes,
+        **draft.policy_decision.as_request_kwargs(),
+    )
+
+
+def _create_steps(rollback: Rollback, draft: PlanDraft) -> None:
+    Step.objects.bulk_create(
+        Step(
+            organisation_id=rollback.organisation_id,
+            rollback=rollback,
+            position=spec["position"],
+            name=spec["name"],
+            kind=spec["kind"],
+            role=spec.get("role", ""),
+            provider=spec.get("provider", ""),
+            action=spec.get("action", ""),
+            on_failure=spec["on_failure"],
+            typical_seconds=spec["usual_seconds"],
+            timeout_seconds=spec["gives_up_seconds"],
+            max_attempts=spec.get("max_attempts", 1),
+        )
+        for spec in draft.steps
+    )
+
+
+def _allocate_number(organisation_id: UUID) -> int:
+    """Return the organisation's next rollback number, serialized by a transaction-level advisory lock."""
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "SELECT pg_advisory_xact_lock(hashtext('rollback-number'), hashtext(%s))", [str(organisation_id)]
+        )
+    numbers = (
+        Rollback.objects.filter(organisation_id=organisation_id).order_by("-number").values_list("number", flat=True)
+    )
+    return (numbers.first() or 0) + 1
