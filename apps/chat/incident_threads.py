@@ -17,7 +17,7 @@ from apps.incidents.models.incidents import Incident
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
 from apps.providers.models import Connection
-from apps.rollbacks.groups import events as group_events
+from apps.rollbacks import group_events
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

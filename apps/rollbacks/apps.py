@@ -8,4 +8,4 @@ class RollbacksConfig(AppConfig):
 
     def ready(self) -> None:
         """Register the event kinds of groups, which discovery does not find in a subpackage."""
-        from apps.rollbacks.groups import events  # noqa: F401
+        from apps.rollbacks import group_events  # noqa: F401

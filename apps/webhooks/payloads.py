@@ -26,8 +26,8 @@ from apps.paging import events as paging
 from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
+from apps.rollbacks import group_events as groups
 from apps.rollbacks.api.schemas.outcomes import PlannedEffect
-from apps.rollbacks.groups import events as groups
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects

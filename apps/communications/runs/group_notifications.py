@@ -16,7 +16,7 @@ from apps.communications.runs.run_messages import describe_deploy_block, describ
 from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
-from apps.rollbacks.groups import events
+from apps.rollbacks import group_events
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.outcomes.effects import get_effects
@@ -25,7 +25,7 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 
-@event_handler("announce coordinated rollback starts", events.STAGE_STARTED)
+@event_handler("announce coordinated rollback starts", group_events.STAGE_STARTED)
 def announce_start(event: Event) -> None:
     group = RollbackGroup.objects.get(pk=event.subject_id)
     if group.finished_at:
@@ -40,7 +40,7 @@ def announce_start(event: Event) -> None:
     _post(status, render, f"started:{group.pk}")
 
 
-@event_handler("announce coordinated rollback outcomes", *events.TERMINAL_EVENTS, events.CANCEL_REQUESTED)
+@event_handler("announce coordinated rollback outcomes", *group_events.TERMINAL_EVENTS, group_events.CANCEL_REQUESTED)
 def announce_end(event: Event) -> None:
     """Announce how an approved coordinated rollback ended, in chats and to the people concerned."""
     group = RollbackGroup.objects.get(pk=event.subject_id)

@@ -41,9 +41,8 @@ from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.people.on_call import schedule
 from apps.providers.models import Connection
-from apps.rollbacks import events
+from apps.rollbacks import events, group_events
 from apps.rollbacks.groups import coordinator
-from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models.groups import RollbackGroup

@@ -41,8 +41,8 @@ from apps.providers.models import RunnerState
 from apps.providers.runners.outages import get_runners_in_use
 from apps.readiness.current import get_readiness_by_environment
 from apps.readiness.results import ReadinessState
+from apps.rollbacks import group_events
 from apps.rollbacks.engine import task_health
-from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.anchors import writer

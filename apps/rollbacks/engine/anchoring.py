@@ -1,8 +1,7 @@
 """Anchors the audit log: regularly, and immediately when a run ends. Only this app knows those event kinds."""
 
 from apps.core.periodic_tasks import periodic_task
-from apps.rollbacks import events
-from apps.rollbacks.groups import events as group_events
+from apps.rollbacks import events, group_events
 from apps.timeline.anchors import writer
 
 URGENT_KINDS = [kind.name for kind in (*events.TERMINAL_EVENTS, *group_events.TERMINAL_EVENTS)]

@@ -21,9 +21,8 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models.incidents import Incident
-from apps.rollbacks import environment_queue, events, lifecycle, paused_runs, recovery, step_requests
+from apps.rollbacks import environment_queue, events, group_events, lifecycle, paused_runs, recovery, step_requests
 from apps.rollbacks.engine import admission
-from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.models.groups import RollbackGroup

@@ -15,10 +15,9 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.joint_votes import require_participant
 from apps.core.exceptions import ApplicationError, PermissionResult
-from apps.rollbacks import lifecycle, paused_runs, step_requests, wake
+from apps.rollbacks import group_events, lifecycle, paused_runs, step_requests, wake
 from apps.rollbacks import permissions as run_permissions
 from apps.rollbacks.groups import coordinator, permissions
-from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdicts

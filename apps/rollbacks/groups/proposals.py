@@ -29,9 +29,8 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking import host_polling
-from apps.rollbacks import permissions
+from apps.rollbacks import group_events, permissions
 from apps.rollbacks.groups import coordinator
-from apps.rollbacks.groups import events as group_events
 from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.runs import Rollback

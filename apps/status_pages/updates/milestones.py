@@ -21,7 +21,7 @@ from apps.incidents.duplicates import get_with_duplicates
 from apps.incidents.impact import scope
 from apps.incidents.models.incidents import Incident
 from apps.rollbacks import events as run_events
-from apps.rollbacks.groups import events as group_events
+from apps.rollbacks import group_events
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
