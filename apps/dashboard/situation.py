@@ -21,13 +21,13 @@ from apps.incidents.impact.environment_status import EnvironmentStatus, list_hea
 from apps.incidents.impact.recovery import Recovery, get_recovery
 from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
+from apps.rollbacks import incident_progress
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
-from apps.rollbacks.progress import incident_progress
 from apps.rollbacks.progress.chart import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates.posting import get_updates

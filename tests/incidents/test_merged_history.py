@@ -12,12 +12,12 @@ from apps.incidents.impact import scope
 from apps.incidents.lifecycle import merging, operations
 from apps.metrics.definitions import FALSE_ALARM_RATE
 from apps.metrics.report import get_incident_metrics
+from apps.rollbacks import incident_progress
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.lifecycle import cancel
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.progress import incident_progress
 from apps.rollbacks.progress.chart import build_chart
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update

@@ -23,9 +23,9 @@ from apps.deployments.freezes import lifting
 from apps.deployments.models.freeze_schedule import ScheduleInput
 from apps.deployments.models.services import Freeze, FreezeSwitch
 from apps.readiness.deploy_gate import check_no_freeze
+from apps.rollbacks import incident_progress
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.progress import incident_progress
 from apps.rollbacks.views import run_page
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

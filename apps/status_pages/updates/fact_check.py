@@ -16,9 +16,9 @@ from apps.incidents.impact import scope
 from apps.incidents.models.incidents import Incident
 from apps.incidents.page.situation import format_error_rate
 from apps.incidents.states import IncidentState
+from apps.rollbacks.incident_progress import forecast_recovery
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.progress.incident_progress import forecast_recovery
 from apps.timeline.models import Visibility
 
 NO_DATA_LOSS_RE = re.compile(
