@@ -181,7 +181,7 @@ def withdraw_pending_changes(
     """Void the open requests for `action` on `subject` whose arguments include `arguments`."""
     open_requests = _get_open_requests(subject).filter(control_change__action=action)
     for approval_request in open_requests.filter(control_change__arguments__contains=dict(arguments)):
-        lifecycle.void(approval_request, by=by, reason=reason)
+        lifecycle.void_request(approval_request, by=by, reason=reason)
 
 
 def apply_approved_change(approval_request: ApprovalRequest, by: Person | System) -> None:
@@ -238,7 +238,7 @@ def withdraw(approval_request: ApprovalRequest, *, by: Person) -> None:
     """Withdraw a pending change. Raises ForbiddenError for anyone but the requester."""
     if approval_request.kind != REQUEST_KIND or approval_request.requester_id != by.pk:
         raise ForbiddenError("Only the requester can withdraw this request.")
-    lifecycle.void(approval_request, by=by, reason="no longer needed")
+    lifecycle.void_request(approval_request, by=by, reason="no longer needed")
 
 
 def get_facts(approval_request: ApprovalRequest) -> list[Fact]:

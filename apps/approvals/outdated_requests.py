@@ -68,7 +68,9 @@ def void_outdated_requests(
     outdated_ids = {approval_request.pk for approval_request in outdated_requests}
     _lock_requests_nowait(outdated_ids - locked_ids)
     for approval_request in outdated_requests:
-        approval_requests.void(approval_request, by=by, reason=f"the rule “{rule_name}” changed; submit it again")
+        approval_requests.void_request(
+            approval_request, by=by, reason=f"the rule “{rule_name}” changed; submit it again"
+        )
     return len(outdated_requests)
 
 
@@ -87,7 +89,7 @@ def void_unverified_requests(revocation: CredentialRevocation) -> None:
         return
     reason = f"it was made before {person.name} verified their email address; submit it again"
     for approval_request in ApprovalRequest.objects.filter(requester=person, state=ApprovalState.OPEN).order_by("pk"):
-        approval_requests.void(approval_request, by=SYSTEM, reason=reason)
+        approval_requests.void_request(approval_request, by=SYSTEM, reason=reason)
 
 
 def get_effective_terms(stored_decision: Mapping[str, object]) -> dict[str, object]:

@@ -134,7 +134,7 @@ def get_timeline(request: Request, arguments: TimelineArguments) -> Fields:
     if arguments.before:
         events = events.filter(seq__lt=arguments.before)
     latest_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # the extra row shows that there is a next page
-    items = [streams.build_item(event) for event in latest_events[:PAGE_SIZE]]
+    items = [streams.build_timeline_item(event) for event in latest_events[:PAGE_SIZE]]
     return {
         "events": [select_fields(item, EVENT_FIELDS) for item in items],
         "next": items[-1].seq if len(latest_events) > PAGE_SIZE else None,
@@ -205,7 +205,7 @@ def dry_run_rollback(request: Request, arguments: DryRunArguments) -> Fields:
     if not may_edit(person):
         may_propose(person, environment).raise_if_denied()
     # Simulating a saved incident would replay its past, so use an unsaved one with the same severity and impact.
-    incident = dry_run.build_incident(environment, by=person, now=timezone.now())
+    incident = dry_run.build_unsaved_incident(environment, by=person, now=timezone.now())
     source_incident = declaration.select_incident([environment], by=person)  # a new one if none is open
     for field in (*RULE_FIELDS, "fallback_severity", "started_at"):
         setattr(incident, field, getattr(source_incident, field))
@@ -213,7 +213,9 @@ def dry_run_rollback(request: Request, arguments: DryRunArguments) -> Fields:
     subject: Fields = {**_describe_environment(environment), "playbook": revision.playbook.slug}
     if not may_edit(person):
         return subject | _preview_proposal(request, incident, revision, arguments)
-    simulation = dry_run.simulate(revision, incident, by=person, target=arguments.target, inputs=arguments.inputs)
+    simulation = dry_run.simulate_playbook(
+        revision, incident, by=person, target=arguments.target, inputs=arguments.inputs
+    )
     return {
         **subject,
         "losses": simulation.plan["losses"] if simulation.plan else None,

@@ -92,7 +92,7 @@ def prepare_proposal(
     request: Request, incident: Incident, environment: Environment, revision: Revision, arguments: PlanArguments
 ) -> proposing.PreparedProposal:
     """Resolve the target and build the plan without storing it. Calls providers."""
-    target = proposing.select_target(scope.focus_on(incident, environment), revision, arguments.target)
+    target = proposing.select_target(scope.focus_on_environment(incident, environment), revision, arguments.target)
     try:
         return proposing.prepare(
             incident,

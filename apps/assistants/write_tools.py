@@ -108,8 +108,10 @@ def propose_rollback(request: Request, arguments: ProposalArguments) -> Fields:
     """
     incident = references.resolve_incident(request, arguments.incident, for_write=True)
     environment = _resolve_affected_environment(request, incident, arguments)
-    environment = host_polling.poll_now(environment)  # refreshes which release is live
-    incident_in_environment = scope.focus_on(incident, environment)  # a copy whose `.environment` is this one
+    environment = host_polling.poll_host_now(environment)  # refreshes which release is live
+    incident_in_environment = scope.focus_on_environment(
+        incident, environment
+    )  # a copy whose `.environment` is this one
     revision = references.resolve_revision(incident_in_environment, arguments.playbook)
     duplicates = _get_duplicates(incident_in_environment, revision, arguments)
     if duplicate := duplicates.first():
@@ -162,7 +164,7 @@ def _get_duplicates(incident: Incident, revision: Revision, arguments: ProposalA
 def _store_proposal(proposal: proposing.PreparedProposal) -> Rollback:
     """Store the proposal. The caller holds the environment's lock, and an error must roll back its transaction."""
     environment = proposal.proposal_input.environment
-    incident = scope.lock(proposal.proposal_input.incident)
+    incident = scope.lock_incident(proposal.proposal_input.incident)
     _require_affected(incident, environment)  # it may have been removed during planning
     unfinished_run = environment.rollbacks.exclude(state__in=FINAL_STATES).first()
     if unfinished_run:

@@ -62,7 +62,7 @@ def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
 
     context = CommandContext(connection, person, interaction.channel, text)
     try:
-        mfa_policy.may_proceed(person).raise_if_denied()
+        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
         if interaction.shared_message:
             form = incident_forms.build_note_form(context, interaction.shared_message)
             return _add_known_names(form, connection, interaction)

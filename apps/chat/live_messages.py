@@ -30,7 +30,7 @@ from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.incidents.impact.scope import describe_environments, for_viewer, get_environment_ids
+from apps.incidents.impact.scope import copy_for_viewer, describe_environments, get_environment_ids
 from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.delivery import BULKHEAD
@@ -222,7 +222,7 @@ def _build_incident_card(incident: Incident, notification: Notification) -> Mess
         return Message(title=state_label, text=INCIDENT_NOT_FOLLOWED, facts=text_as_first_posted)
     if not is_internal:
         return build_public_card(incident)
-    card = build_internal_card(for_viewer(incident, visibility), chat)
+    card = build_internal_card(copy_for_viewer(incident, visibility), chat)
     return replace(card, mentions=tuple(notification.mentions))
 
 

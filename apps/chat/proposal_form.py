@@ -133,7 +133,7 @@ def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[Propos
     This calls external services, so it must run outside a transaction.
     """
     incident, playbook, definition = _resolve_selection(person, submission)
-    incident.environment = host_polling.poll_now(incident.environment)  # refreshes which release is live
+    incident.environment = host_polling.poll_host_now(incident.environment)  # refreshes which release is live
     assert playbook.published is not None
     return proposing.prepare(
         incident,
@@ -185,7 +185,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
-        default = candidates.select_for_proposal(targets)
+        default = candidates.select_proposal_target(targets)
         matches = [default] if default and may_be_default(incident, default.deployment) else []
 
     live_version = environment.live.version if environment.live else "unknown"

@@ -15,7 +15,7 @@ from apps.chat.command_context import CommandContext, build_command_button, buil
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact.environment_status import get_overall_health
-from apps.incidents.impact.scope import for_viewer
+from apps.incidents.impact.scope import copy_for_viewer
 from apps.incidents.models.incidents import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
@@ -98,7 +98,7 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
 def _describe_latest_update(person: Person, incident: Incident, audience: Visibility) -> str:
     """Return a line with the latest status update that the person may read as a member of `audience`, or ""."""
     visible_scopes = get_internal_visibility(person) if audience == Visibility.INTERNAL else get_visibility(person)
-    newest_first = get_updates(for_viewer(incident, visible_scopes))
+    newest_first = get_updates(copy_for_viewer(incident, visible_scopes))
     update = newest_first.filter(audience__in=VISIBLE_AUDIENCES[audience]).first()
     if update is None:
         return ""

@@ -71,7 +71,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     """
     submission = interaction.submission
     assert submission is not None
-    mfa_policy.may_proceed(by).raise_if_denied()
+    mfa_policy.may_proceed_under_mfa_policy(by).raise_if_denied()
     if submission.form not in SUBMIT_FUNCTIONS:
         raise InvalidInputError("This form is no longer supported. Run the command again.")
     stored, is_new = ChatSubmission.objects.get_or_create(

@@ -52,7 +52,7 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
             return f"{chat_permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
 
     try:
-        mfa_policy.may_proceed(person).raise_if_denied()
+        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
         note = f"via {connection.name}"
         lifecycle.cast_vote(approval_request, Ballot(interaction.action, content_hash, note=note), by=person)
     except ApplicationError as error:

@@ -109,7 +109,10 @@ def preview_monitoring(
 
 def _check_rate_limit(by: Principal) -> None:
     now = timezone.now()
-    if attempt_counter.increment(f"monitoring-test:{by.pk}:{now:%H%M}", timedelta(minutes=1)) > MAX_TESTS_PER_MINUTE:
+    if (
+        attempt_counter.count_attempt(f"monitoring-test:{by.pk}:{now:%H%M}", timedelta(minutes=1))
+        > MAX_TESTS_PER_MINUTE
+    ):
         raise RateLimitError(
             f"You can run {MAX_TESTS_PER_MINUTE} tests a minute. Try again shortly.", retry_after=60 - now.second
         )

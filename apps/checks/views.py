@@ -58,7 +58,7 @@ def run_provider_check(request: Request, connection_id: str) -> HttpResponse:
     """Run the posted check now. The request is recorded in the audit log; the result is not."""
     connection = get_object_or_404(connections.visible_connections(request), pk=connection_id)
     permissions.may_ask(request.person, connection).raise_if_denied()
-    provider = connections.get_provider(connection)
+    provider = connections.get_provider_or_404(connection)
     form = bind_check_form(provider, request.POST)
     if form.is_valid():
         parameters = {name: value for name, value in form.cleaned_data.items() if value not in (None, "")}

@@ -29,12 +29,12 @@ MAX_LISTED_RUNNERS = 10
 @periodic_task(
     "report runner outages",
     interval_seconds=10,
-    due=[outages.get_unnoticed, outages.get_reconnected, outages.get_reportable],
+    due=[outages.get_unnoticed_outages, outages.get_reconnected_runners, outages.get_reportable_outages],
 )
 def report_outages() -> int:
     """Update the runners' outages and report those that are due. Return the number of changes."""
     change_count = sum(run_phases(outages.track_outages))
-    organisation_ids = set(outages.get_reportable().values_list("organisation_id", flat=True))
+    organisation_ids = set(outages.get_reportable_outages().values_list("organisation_id", flat=True))
     return change_count + sum(process_each(organisation_ids, _report_organisation))
 
 

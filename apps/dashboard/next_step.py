@@ -16,7 +16,7 @@ from apps.health.status import Health
 from apps.incidents.impact.environment_status import get_overall_health, list_statuses
 from apps.incidents.models.incidents import Incident
 from apps.incidents.states import IncidentState
-from apps.releases.targets.candidates import Target, explain_no_target, list_targets, select_for_proposal
+from apps.releases.targets.candidates import Target, explain_no_target, list_targets, select_proposal_target
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.planning.recent_changes import SuggestedAction, Suggestion
 from apps.rollbacks.states import StageState
@@ -76,7 +76,7 @@ def get_default_step(incident: Incident, person: Person | None, suggestion: Sugg
     if incident.state == IncidentState.MONITORING and not current_health.breaches:
         return _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, current_health))
     targets = list_targets(incident.environment, incident.started_at, query_host=False)
-    rollback_target = select_for_proposal(targets)
+    rollback_target = select_proposal_target(targets)
     if suggestion.action != SuggestedAction.ROLL_BACK_CODE:
         step = _build_suggested_step(incident, suggestion, rollback_target)
         return _restrict_to_permitted(person, PROPOSE, incident, step) if step.url else step

@@ -90,7 +90,7 @@ def home_stream(request: Request) -> StreamingHttpResponse:
 @require_GET
 def home_poll(request: Request) -> HttpResponse:
     """Polling fallback for `home_stream`."""
-    return streams.overview_poll(request, "now")
+    return streams.poll_overview(request, "now")
 
 
 @require_GET
@@ -155,7 +155,7 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     if not can_see_internal(request.person, incident):
         return redirect(incident.status_url)
-    incident = scope.for_viewer(incident, get_internal_visibility(request.person))
+    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.person))
     cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
     situation = Situation(incident, request.person)
     context = {
@@ -178,7 +178,9 @@ def incident_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
 @require_GET
 def incident_poll(request: Request, pk: UUID) -> HttpResponse:
     """Polling fallback for `incident_stream`."""
-    return streams.poll(request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True))
+    return streams.poll_incident(
+        request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True)
+    )
 
 
 @require_GET

@@ -24,7 +24,7 @@ def connect(organisation: Organisation, slug: str, simulator_info: SimulatorInfo
     socket_credentials = {}
     if "app_token" in account["objects"]:  # needed for callbacks
         socket_credentials["app_token"] = account["objects"]["app_token"]
-    return connections.connect(
+    return connections.add_connection(
         organisation,
         by=SYSTEM,
         name=f"{registry.get_provider(slug).name} of {organisation.name}",
@@ -46,7 +46,7 @@ def connect_extra_providers(team: Team, organisation: Organisation, simulator_in
 def check_new_connections(team: Team) -> None:
     """Check the team's unchecked connections, as a user would after adding them. Call outside a transaction."""
     for connection in Connection.objects.filter(organisation__slug=team.slug, checked_at=None):
-        connections.check(connection, by=SYSTEM)
+        connections.run_connection_check(connection, by=SYSTEM)
 
 
 def update_connections(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:

@@ -93,7 +93,7 @@ def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]
 def _connect(
     organisation: Organisation, slug: str, account: SimulatorAccount, simulator_info: SimulatorInfo
 ) -> Connection:
-    return connections.connect(
+    return connections.add_connection(
         organisation,
         by=SYSTEM,
         name=f"{registry.get_provider(slug).name} (staging)",

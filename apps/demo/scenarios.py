@@ -244,7 +244,7 @@ def _reset_accounts(
             continue
         account = simulators.run_action(provider, "join", **params)
         if not is_connected:
-            connection = connections.connect(
+            connection = connections.add_connection(
                 environment.organisation,
                 by=SYSTEM,
                 name=f"{registry.get_provider(provider).name} ({SERVICE.name})",
@@ -254,7 +254,7 @@ def _reset_accounts(
                 credentials=account["credentials"],
             )
             change_environment(environment, by=SYSTEM, connections={role: connection})
-            connections.check(connection, by=SYSTEM)
+            connections.run_connection_check(connection, by=SYSTEM)
     deployments = simulators.run_action("vercel", "join", **params)["objects"]["deployments"]
     return [hosted for hosted in deployments if hosted["id"].startswith(REFERENCE_PREFIX)]  # not the runs' own builds
 

@@ -142,7 +142,7 @@ def _switch_to(request: Request, person: Person, next_url: str) -> HttpResponse:
     request.user, request.session = AnonymousUser(), type(old_session)()
     with unrestricted():
         response = sign_in_with_password(request, person.email, access.read_password(), next_url)
-    sessions.revoke(old_user, only_keys=[old_session.session_key or ""])
+    sessions.revoke_sessions(old_user, only_keys=[old_session.session_key or ""])
     old_session.delete()
     return response
 

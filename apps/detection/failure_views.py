@@ -15,7 +15,7 @@ from apps.deployments.models.services import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services.lookup import resolve_deployment_id
 from apps.detection import one_click_rollback
-from apps.releases.targets.candidates import list_targets, select_for_proposal
+from apps.releases.targets.candidates import list_targets, select_proposal_target
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -28,7 +28,7 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     context = {
         "deployment": deployment,
         "environment": deployment.environment,
-        "target": select_for_proposal(list_targets(deployment.environment, query_host=False)),
+        "target": select_proposal_target(list_targets(deployment.environment, query_host=False)),
         "freezes": Freeze.objects.active().covering(deployment.environment).filter(stops="rollbacks"),
     }
     return render(request, "detection/failed_verification.html", context)

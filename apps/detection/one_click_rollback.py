@@ -24,7 +24,7 @@ from apps.releases.tracking import host_polling
 from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.available_playbooks import select_for_release
+from apps.rollbacks.planning.available_playbooks import select_playbook_for_release
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import require_matching_default
 from apps.rollbacks.proposals import proposing
@@ -83,7 +83,7 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
         )
     if rollback := find_pending_rollback(deployment):
         return ProposalResult(rollback.incident, rollback)
-    environment = host_polling.poll_now(deployment.environment)
+    environment = host_polling.poll_host_now(deployment.environment)
     if environment.live_id != deployment.pk:
         raise ApplicationError(f"{deployment.version} is no longer live. Nothing was changed.", code="not_live")
 
@@ -131,8 +131,10 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
     """Plan and propose a rollback of the deployment, or return the one that a concurrent request has proposed."""
     if stuck_release := environment.stuck_upgrade:  # the rollout of a newer release has stalled
         raise ApplicationError(f"The rollout of {stuck_release.version} is stuck. Select the release to restore.")
-    incident_in_environment = scope.focus_on(incident, environment)  # an incident can affect several environments
-    playbook_revision = select_for_release(incident_in_environment, deployment)
+    incident_in_environment = scope.focus_on_environment(
+        incident, environment
+    )  # an incident can affect several environments
+    playbook_revision = select_playbook_for_release(incident_in_environment, deployment)
     if not needs_target(get_definition(playbook_revision), environment):
         target = deployment
     else:

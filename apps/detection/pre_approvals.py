@@ -243,7 +243,7 @@ def may_end(by: Person | System, environment: Environment | None) -> PermissionR
 def end(pre_approval: PreApproval, *, by: Person | System, reason: str) -> PreApproval:
     """End a pre-approval immediately. A started run continues. Idempotent. Raises `ForbiddenError`."""
     may_end(by, pre_approval.approval_request.environment).raise_if_denied()
-    approval_requests.void(pre_approval.approval_request, by=by, reason=reason)
+    approval_requests.void_request(pre_approval.approval_request, by=by, reason=reason)
     pre_approval = PreApproval.objects.select_for_update(no_key=True).get(pk=pre_approval.pk)
     if pre_approval.ended_at is None:
         _close(pre_approval, by, reason)

@@ -91,7 +91,7 @@ def handle_met_trigger(
         _record_failure(watch, reason)
         return None
     try:
-        watch.environment = host_polling.poll_now(environment)  # refresh which release is live
+        watch.environment = host_polling.poll_host_now(environment)  # refresh which release is live
         # The default target is the latest eligible release from before the incident.
         resolve = partial(resolve_target, watch.environment, None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
@@ -134,7 +134,7 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
     The rollback starts at once if it was approved in advance and nothing suggests another cause. Otherwise it waits
     for approval. Return None if no rollback was proposed.
     """
-    watch.environment = host_polling.poll_now(watch.environment)  # ask the provider which release is live now
+    watch.environment = host_polling.poll_host_now(watch.environment)  # ask the provider which release is live now
     is_superseded = find_pre_approved_failure(watch) != failure
     if is_superseded:
         return None
@@ -232,7 +232,7 @@ def _propose_rollback(
     target = watch.environment.live
     if target is None or needs_target(get_definition(revision), watch.environment):
         target = resolve_default_target()
-        require_matching_default(scope.focus_on(incident, watch.environment), target)
+        require_matching_default(scope.focus_on_environment(incident, watch.environment), target)
     if not check_databases(watch.environment):
         return None
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None

@@ -53,7 +53,7 @@ def connect_production(organisation: Organisation, choice: ResourceChoice, *, by
             public_url=url,
             connections={"hosting": connection},
         )
-    connections.check(connection, by=by)
+    connections.run_connection_check(connection, by=by)
     probe_targets(environment)
     environment.refresh_from_db()
     return ConnectedProduction(environment, warnings)
@@ -68,12 +68,12 @@ def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: 
         )
         for environment in production_environments.exclude(connections__role=role).order_by("pk"):
             services.change_environment(environment, by=by, connections={role: connection})
-    return connections.check(connection, by=by)
+    return connections.run_connection_check(connection, by=by)
 
 
 def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Person) -> Connection:
     base_name = f"{choice.provider.name} {choice.resource.name}"[:110]  # leaves room for a numeric suffix
-    return connections.connect(
+    return connections.add_connection(
         organisation,
         by=by,
         name=_get_unique_name(organisation, base_name),

@@ -21,7 +21,7 @@ from apps.deployments.models.environment_kinds import non_production_filter
 from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
 from apps.people.users.duplicate_accounts import unconfirmed_link_filter
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
-from apps.releases.targets.candidates import Target, list_targets, select_for_proposal
+from apps.releases.targets.candidates import Target, list_targets, select_proposal_target
 from apps.releases.targets.eligibility import MAY_BE_KNOWN_GOOD, filter_default_targets
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
@@ -85,7 +85,7 @@ class OnboardingProgress:
         environment = self.hosted_environments.filter(Exists(earlier_deployments)).first()
         if environment is None:
             return None
-        return select_for_proposal(list_targets(environment, query_host=self._query_host))
+        return select_proposal_target(list_targets(environment, query_host=self._query_host))
 
     @cached_property
     def has_eligible_target(self) -> bool:

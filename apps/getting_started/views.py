@@ -197,10 +197,10 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
     has_errors = request.method == "POST" and any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person, query_host=True)
     environment = progress.hosted_environments.first()
-    query = tiles.get_query(request)  # the text in the provider search box
+    query = tiles.get_tile_query(request)  # the text in the provider search box
     import_candidates = None
     if environment and not progress.has_eligible_target:
-        import_candidates = hosted_releases.list_importable(environment)
+        import_candidates = hosted_releases.list_importable_releases(environment)
 
     optional_roles = []  # the connections besides hosting, such as chat
     for role, title in OPTIONAL_ROLES.items():

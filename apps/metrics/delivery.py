@@ -24,7 +24,7 @@ from apps.deployments.models.services import Deployment, Environment, Service
 from apps.incidents.causes.release_evidence import get_causes
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import for_viewer
+from apps.incidents.impact.scope import copy_for_viewer
 from apps.incidents.models.incidents import Incident
 from apps.metrics.definitions import TIME_TO_ROLLBACK
 from apps.metrics.report import to_number
@@ -237,11 +237,11 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     for incident in incidents.values():
         if incident.suspect_release_id:
             survivor = incident.merged_into or incident
-            failures[incident.suspect_release_id].incidents.append(for_viewer(survivor, visibility))
+            failures[incident.suspect_release_id].incidents.append(copy_for_viewer(survivor, visibility))
     for run in runs:
         if run.survivor_id in incidents:
             failure = failures[run.previous_release_id]
-            failure.incidents.append(for_viewer(incidents[run.survivor_id], visibility))
+            failure.incidents.append(copy_for_viewer(incidents[run.survivor_id], visibility))
             if run.state == RollbackState.SUCCEEDED and run.finished_at:
                 failure.rollback_times.append(run.finished_at)
 

@@ -42,7 +42,7 @@ def _acknowledge(connection: Connection, interaction: ChatInteraction) -> str:
     except (Page.DoesNotExist, ValidationError):
         return "This page does not exist. Nothing was changed."
     try:
-        mfa_policy.may_proceed(person).raise_if_denied()
+        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
         page = lifecycle.acknowledge(page, by=person)
     except ApplicationError as error:
         return error.message

@@ -52,7 +52,7 @@ def remove_account(user: User, organisation_id: UUID) -> None:
             user.former_organisation_ids = sorted({*user.former_organisation_ids, organisation_id})
             user.save(update_fields=["former_organisation_ids"])
             return
-        sessions.revoke(user)
+        sessions.revoke_sessions(user)
         FailedSignIn.objects.filter(email=user.email).delete()
         user.delete()
 

@@ -8,7 +8,7 @@ from apps.people.roles import changes, directory_groups
 from apps.people.users import duplicate_accounts, invite_links
 
 # Dual control: handlers that apply a change after a second person has approved it.
-register_change_handler(mfa_policy.DISABLE_ACTION, mfa_policy.apply_approved_disable)
+register_change_handler(mfa_policy.DISABLE_MFA_ACTION, mfa_policy.apply_approved_mfa_disable)
 register_change_handler("role.give", lifecycle.apply_approved_roles)
 register_change_handler("person.reactivate", lifecycle.apply_approved_reactivation)
 register_change_handler("person.apart", duplicate_accounts.apply_approved_distinction)

@@ -257,7 +257,7 @@ def create_task(request: Request, id: str, body: NewActionItem) -> Status[Action
 def _get_incident(request: Request, id: str) -> Incident:
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related().select_related("organisation"))
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    incident = scope.for_viewer(incident, get_internal_visibility(request.actor))
+    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.actor))
     require_full_history(incident)
     return incident
 

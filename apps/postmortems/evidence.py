@@ -79,7 +79,7 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
         yield from iter_rollback_files(run)
 
     start, end = _get_audit_period(incident)
-    audit_lines = export.iter_lines(organisation, start, end)
+    audit_lines = export.iter_export_lines(organisation, start, end)
     yield BundleFile("record.jsonl", (line.encode() for line in audit_lines))
 
 

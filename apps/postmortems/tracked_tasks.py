@@ -70,7 +70,7 @@ def _claim_poll(task: TrackedTask) -> bool:
     """Reserve this interval's poll of the task's issue. Return False if it is taken or the tracker cannot be polled."""
     if _get_tracking_provider(task.notification.required_connection) is None:
         return False
-    return attempt_counter.claim_first(f"issue:{task.notification.pk}", POLL_INTERVAL)
+    return attempt_counter.claim_first_attempt(f"issue:{task.notification.pk}", POLL_INTERVAL)
 
 
 def _poll_issue(task: TrackedTask) -> bool:

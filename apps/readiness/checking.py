@@ -89,7 +89,7 @@ def _read_start(environment: Environment) -> CheckStart:
 def _enforce_rate_limit(environment: Environment) -> None:
     window_number, elapsed_seconds = divmod(int(database_now().timestamp()), MANUAL_CHECK_WINDOW_SECONDS)
     key = f"readiness:{environment.pk}:{window_number}"
-    check_count = attempt_counter.increment(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS))
+    check_count = attempt_counter.count_attempt(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS))
     if check_count > MAX_MANUAL_CHECKS_PER_WINDOW:
         retry_after = MANUAL_CHECK_WINDOW_SECONDS - elapsed_seconds
         raise RateLimitError(

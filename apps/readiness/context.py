@@ -83,7 +83,7 @@ class CheckContext:
     @cached_property
     def incident(self) -> Incident:
         """An unsaved incident that starts now."""
-        return dry_run.build_incident(self.environment, by=self.requester, now=self.now)
+        return dry_run.build_unsaved_incident(self.environment, by=self.requester, now=self.now)
 
     @cached_property
     def keeps_release(self) -> bool:
@@ -181,8 +181,8 @@ def _select_revision(incident: Incident) -> Revision | None:
     if live := incident.environment.live:
         # If the release names a playbook that is unavailable, another readiness check reports that.
         with suppress(ApplicationError):
-            return available_playbooks.select_for_release(incident, live)
+            return available_playbooks.select_playbook_for_release(incident, live)
     try:
-        return available_playbooks.select_default(incident)
+        return available_playbooks.select_default_playbook(incident)
     except InvalidInputError:
         return None

@@ -57,7 +57,7 @@ def evaluate_gate(
     version = version.strip()
     commit = commit.strip()
     # Find the past deployments that `version` may refer to, and from those, which release it is.
-    resolution = lookup.resolve_for(environment, parse_name(version, commit))
+    resolution = lookup.resolve_release_name(environment, parse_name(version, commit))
     identification = identify(resolution, environment, visibility)
     if environment.archived_at:
         return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
@@ -199,7 +199,7 @@ def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block a release that has no rollback plan."""
-    deployment = lookup.find_latest(environment.deployments.all(), version, commit)
+    deployment = lookup.find_latest_match(environment.deployments.all(), version, commit)
     if has_rollback_playbook(environment, deployment):
         return []
     reason = (
@@ -216,7 +216,7 @@ def check_migrations_reversible(
 
     Migrations are declared when the release is registered.
     """
-    deployment = lookup.find_latest(service.deployments.all(), version, commit)
+    deployment = lookup.find_latest_match(service.deployments.all(), version, commit)
     if deployment is None:
         return []
     irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]

@@ -72,12 +72,12 @@ def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
     key = f"readiness-budget:{account.organisation_id}:{account.provider}"
     allowed_count = budget.check_count - reserved_count
-    if attempt_counter.get_count(key) >= allowed_count:
+    if attempt_counter.get_attempt_count(key) >= allowed_count:
         return False
     # Windows are aligned to the Unix epoch, and the counter expires when the current one ends.
     elapsed_seconds = timezone.now().timestamp() % budget.window_seconds
     rest_of_window = timedelta(seconds=budget.window_seconds - elapsed_seconds)
-    spent_count = attempt_counter.increment(key, rest_of_window)
+    spent_count = attempt_counter.count_attempt(key, rest_of_window)
     # The read and the increment are not atomic, so check again in case other workers have used up the whole budget.
     return spent_count <= budget.check_count
 

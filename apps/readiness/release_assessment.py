@@ -54,7 +54,7 @@ def assess_release(
         warning = f"{name} could not be rolled back, because no release is known to be live in {environment.name}."
         return RollbackAssessment(ReadinessState.NOT_READY, warnings=(warning,))
 
-    was_live_before = promotion.is_return(environment, resolution)
+    was_live_before = promotion.was_live_before(environment, resolution)
     is_live_now = was_live_before and environment.live in resolution.matches  # `matches` are the release's deployments
     target = _select_target(environment, is_already_deployed=is_live_now)
     readiness = current.get_readiness(environment, internal_visibility)
@@ -125,7 +125,7 @@ def _select_target(environment: Environment, *, is_already_deployed: bool) -> De
     targets = candidates.list_targets(environment, query_host=False)
     if not is_already_deployed:  # deploying it will make the release that is live now a possible target
         targets = [_as_replaced(target) if target.is_live else target for target in targets]
-    default = candidates.select_default(targets)
+    default = candidates.select_default_target(targets)
     return default.deployment if default else None
 
 

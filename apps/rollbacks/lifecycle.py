@@ -78,7 +78,9 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
 def _start_self_approved(rollback: Rollback, ballot: Ballot, *, by: Person) -> None:
     """Start a run that needs no other approver, and record each accepted loss and risk in the audit log."""
     approval_request = rollback.approval_request
-    is_first_start = self_approval.start(approval_request, ballot, by=by)  # False for a repeated submission
+    is_first_start = self_approval.start_without_approvers(
+        approval_request, ballot, by=by
+    )  # False for a repeated submission
     if is_first_start:
         for loss in approval_request.losses:
             record_run_event(events.LOSS_ACCEPTED, rollback, by=by, loss=loss)
@@ -240,7 +242,7 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
     full_reason = clean_reason(reason)
 
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        approvals.void(rollback.approval_request, by=by, reason=full_reason)
+        approvals.void_request(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
     elif rollback.state == RollbackState.QUEUED and environment_queue.list_runs_ahead(rollback):
         # The run is queued behind others in its environment and has changed nothing, so cancel it immediately.

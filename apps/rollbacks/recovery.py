@@ -35,7 +35,7 @@ def _update_incident(
 
     The incident is locked first, so that of two runs that end together, the second sees that the first has ended.
     """
-    scope.lock(incident)
+    scope.lock_incident(incident)
     runs_in_progress = incident.rollbacks.filter(kind="rollback", state__in=EXCLUSIVE_STATES)
     if ended_run:  # its row still looks active, because its final state is written at the end of this transaction
         runs_in_progress = runs_in_progress.exclude(pk=ended_run.pk)

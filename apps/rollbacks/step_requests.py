@@ -47,7 +47,7 @@ def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[
 def withdraw(approval_requests: Iterable[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void the approval requests and their votes."""
     for approval_request in approval_requests:
-        lifecycle.void(approval_request, by=by, reason=reason)
+        lifecycle.void_request(approval_request, by=by, reason=reason)
 
 
 def get_all_open_requests() -> QuerySet[ApprovalRequest]:

@@ -18,8 +18,8 @@ from apps.timeline.models import Visibility
 
 def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
     """Return the notification rules (routes) that may receive the incident's updates for this audience."""
-    unrestricted_incident = scope.for_viewer(incident, FULL_VISIBILITY)  # with all of its affected environments
-    services = scope.get_services(unrestricted_incident)
+    unrestricted_incident = scope.copy_for_viewer(incident, FULL_VISIBILITY)  # with all of its affected environments
+    services = scope.get_affected_services(unrestricted_incident)
     clients = incident.affected.exclude(client=None).values("client")
     routes = Route.objects.select_related("connection").filter(
         Q(service=None) | Q(service__in=services),

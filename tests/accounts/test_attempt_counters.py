@@ -15,13 +15,13 @@ MINUTE = timedelta(minutes=1)
 
 def test_concurrent_attempts_are_all_counted(transactional_db: None) -> None:
     with race_pool(8) as pool:
-        outcomes = pool.run_simultaneously(*[lambda: attempt_counter.increment("login", MINUTE)] * 8)
+        outcomes = pool.run_simultaneously(*[lambda: attempt_counter.count_attempt("login", MINUTE)] * 8)
     assert sorted(outcome.value for outcome in outcomes) == list(range(1, 9))
-    assert attempt_counter.get_count("login") == 8
+    assert attempt_counter.get_attempt_count("login") == 8
 
 
 def test_counter_resets_after_idle_period(db: None) -> None:
-    assert [attempt_counter.increment("login", MINUTE) for _ in range(2)] == [1, 2]
+    assert [attempt_counter.count_attempt("login", MINUTE) for _ in range(2)] == [1, 2]
     with time_machine.travel(timezone.now() + MINUTE):
-        assert attempt_counter.get_count("login") == 0
-        assert attempt_counter.increment("login", MINUTE) == 1
+        assert attempt_counter.get_attempt_count("login") == 0
+        assert attempt_counter.count_attempt("login", MINUTE) == 1

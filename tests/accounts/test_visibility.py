@@ -54,7 +54,7 @@ __all__ = ["scenario", "shop"]
 def hidden_ids(scenario: Scenario) -> dict[str, str]:
     """IDs of the portal service's objects, which must stay hidden, by kind."""
     rollback = scenario.propose()
-    freeze = lifecycle.freeze(
+    freeze = lifecycle.start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="deployments",

@@ -633,7 +633,7 @@ def test_read_only_command_can_be_used_as_check(
 
 @pytest.mark.django_db
 def test_command_connection_has_no_base_url(allow: Allow, access: ConnectionConfig) -> None:
-    connection = lifecycle.connect(
+    connection = lifecycle.add_connection(
         OrganisationFactory(),
         by=SYSTEM,
         name="Shop",

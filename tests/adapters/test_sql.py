@@ -707,7 +707,7 @@ def test_url_without_database_is_not_contacted(
 
 @pytest.mark.django_db
 def test_connection_can_be_saved(access: ConnectionConfig) -> None:
-    connection = lifecycle.connect(
+    connection = lifecycle.add_connection(
         OrganisationFactory(),
         by=SYSTEM,
         name="Shop",

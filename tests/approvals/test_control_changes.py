@@ -11,7 +11,7 @@ from django.db import DatabaseError, transaction
 from django.test import Client
 
 from apps.accounts import lifecycle
-from apps.accounts.authentication.mfa_policy import set_required
+from apps.accounts.authentication.mfa_policy import set_mfa_required
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import GroupMapping, Organisation, Person, Role
 from apps.approvals import rule_lifecycle, single_operator
@@ -149,7 +149,7 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
     "stop requiring 2FA": (
         lambda team, ada: (
             Organisation.objects.filter(pk=team.pk).update(mfa_required_since=database_now())
-            and set_required(team, False, by=ada)
+            and set_mfa_required(team, False, by=ada)
         ),
         lambda team: Organisation.objects.get(pk=team.pk).mfa_required_since is None,
     ),

@@ -81,7 +81,7 @@ def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> No
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with transaction.atomic():
-        lifecycle.close(ApprovalRequest.objects.get(pk=approval_request.pk), state)
+        lifecycle.close_request(ApprovalRequest.objects.get(pk=approval_request.pk), state)
         record_event(events.EXPIRED, approval_request, by=team.rae, title="x")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         record_event(events.VOTE_WITHDRAWN, approval_request, by=team.ava, title="x", role="x")

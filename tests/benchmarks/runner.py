@@ -69,7 +69,7 @@ def measure(stack: BenchmarkStack, rollbacks: int, idle_seconds: float) -> Measu
     try:
         process.start()
         rss_before_jobs = _sample_rss(process, idle_seconds / 2)
-        team.connection = connections.connect(
+        team.connection = connections.add_connection(
             team.organisation, by=SYSTEM, name="Shop", provider="script", settings={"target": "shop"}, runner=runner.pk
         )
         revision = team.publish("script", STEP)

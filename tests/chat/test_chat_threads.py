@@ -11,7 +11,7 @@ from django.urls import reverse
 from apps.approvals.models import EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.reminders import remind
+from apps.approvals.requests.reminders import remind_approvers
 from apps.chat import live_messages
 from apps.chat.models import LiveMessage
 from apps.chat.role_mentions import set_groups
@@ -82,7 +82,7 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
         environment=environment,
     )
     deliver()
-    questions.void(approval_request, by=ian, reason="not needed")
+    questions.void_request(approval_request, by=ian, reason="not needed")
     post_update(incident, by=ian, audience="internal", text="We know more")
     # Slack recovers.
     slack.simulators.control("faults", method="DELETE")
@@ -178,7 +178,7 @@ def test_reminders_and_escalations_are_also_sent_as_direct_messages(
     deliver()
     assert f"<@{linked_account.account}>" in slack.find_message("Pending approval")["text"]
     # A reminder goes to Mia as a direct message.
-    remind(approval_request, by=ian)
+    remind_approvers(approval_request, by=ian)
     consume_events()
     deliver()
     assert "Reminder: approval needed by" in slack.find_message("Sent by", "Mia Castellano")["text"]
@@ -226,7 +226,7 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
             escalation_policy=[{"minutes": 5, "roles": ["founder"]}],
             **scope,
         )
-        remind(approval_request, by=ian)
+        remind_approvers(approval_request, by=ian)
         destinations.append(describe_reminder_channels(approval_request))
         EscalationLevel.objects.update(at="2020-01-01T00:00Z")
         expiry.process_deadlines()

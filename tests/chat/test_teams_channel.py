@@ -82,7 +82,7 @@ def test_app_uses_one_thread_and_edits_its_messages(provider_simulators, environ
     approval_request = request_approval(incident, environment, ian)
     deliver()
     operations.identify(incident, by=ian)
-    questions.void(approval_request, by=ian, reason="not needed")
+    questions.void_request(approval_request, by=ian, reason="not needed")
     deliver()
     root_message, request_message = list_messages(provider_simulators)
     assert (request_message["thread"], root_message["edited"], request_message["edited"]) == (

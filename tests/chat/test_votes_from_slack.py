@@ -136,7 +136,7 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
         lifecycle.revoke_role(mia, role, by=SYSTEM)
     assert "You do not have a required role" in press_approve()
     # A closed request, then Mia's own request.
-    questions.void(approval_request, by=ian, reason="enough")
+    questions.void_request(approval_request, by=ian, reason="enough")
     assert "closed (withdrawn)" in press_approve()
     own_request = request_approval(staging, by=mia)
     own_button = build_request_card(own_request, chat).message.buttons[0]

@@ -79,7 +79,9 @@ def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli:
         code, stdout, _ = run_cli(scenario.rae, *register)
         assert code == command_line.EXIT_OK
         assert stdout.startswith("Registered v2.32.0 as dpl_9.\n")
-    lifecycle.freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait")
+    lifecycle.start_freeze(
+        scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait"
+    )
     code, stdout, _ = run_cli(scenario.rae, "gate", "v2.32.0")
     assert (code, stdout.splitlines()[0]) == (
         command_line.EXIT_NEGATIVE,

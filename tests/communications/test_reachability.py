@@ -11,8 +11,8 @@ import pytest
 
 from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.requests import expiry
-from apps.approvals.requests.lifecycle import request_approval, void
-from apps.approvals.requests.reminders import remind
+from apps.approvals.requests.lifecycle import request_approval, void_request
+from apps.approvals.requests.reminders import remind_approvers
 from apps.communications.approvals.reachability import find_unreachable_approvers
 from apps.communications.direct_messages import notify_of_event
 from apps.core.exceptions import InvalidInputError
@@ -126,7 +126,7 @@ def test_smtp_outage_costs_one_attempt_per_batch(
         urlsplit(unreachable_url).port,
         False,
     )
-    remind(create_approval_request(chatless_incident, ian), by=ian)
+    remind_approvers(create_approval_request(chatless_incident, ian), by=ian)
     consume_events()
     assert deliver_messages() == 0
     # Of the two emails (request and reminder), only the first was attempted.
@@ -136,7 +136,7 @@ def test_smtp_outage_costs_one_attempt_per_batch(
 def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: Any, mia: Any, client: Any) -> None:
     browser = Browser()
     with push_service(browser) as endpoint:
-        devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
+        devices.register_device(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         approval_request = create_approval_request(chatless_incident, ian)
         deliver_messages()
     (payload,) = browser.got
@@ -154,8 +154,8 @@ def test_push_is_encrypted_and_receipt_is_recorded(chatless_incident: Any, ian: 
 def test_pushes_to_one_service_share_a_vapid_token(chatless_incident: Any, ian: Any, mia: Any) -> None:
     browser = Browser()
     with push_service(browser) as endpoint:
-        devices.register(mia, name="Safari on iPhone", **browser.build_subscription(endpoint))
-        remind(create_approval_request(chatless_incident, ian), by=ian)
+        devices.register_device(mia, name="Safari on iPhone", **browser.build_subscription(endpoint))
+        remind_approvers(create_approval_request(chatless_incident, ian), by=ian)
         deliver_messages()
     assert len(browser.got) == 2
 
@@ -164,7 +164,7 @@ def test_push_410_disables_device(chatless_incident: Any, ian: Any, mia: Any) ->
     browser = Browser()
     browser.status = 410
     with push_service(browser) as endpoint:
-        devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
+        devices.register_device(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         create_approval_request(chatless_incident, ian)
         deliver_messages()
     assert Device.objects.get().ended_at is not None
@@ -176,9 +176,9 @@ def test_push_410_disables_device(chatless_incident: Any, ian: Any, mia: Any) ->
 def test_disallowed_or_invalid_push_subscription_is_rejected(mia: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     with pytest.raises(InvalidInputError, match="Address not allowed"):
-        devices.register(mia, name="Chrome", **Browser().build_subscription("http://127.0.0.1:9/a"))
+        devices.register_device(mia, name="Chrome", **Browser().build_subscription("http://127.0.0.1:9/a"))
     with pytest.raises(InvalidInputError, match="invalid push subscription"):
-        devices.register(mia, name="Chrome", endpoint="https://push.example/a", public_key="AAAA", secret="AAAA")
+        devices.register_device(mia, name="Chrome", endpoint="https://push.example/a", public_key="AAAA", secret="AAAA")
 
 
 @pytest.mark.parametrize(
@@ -202,7 +202,7 @@ def test_only_severe_incident_overrides_quiet_hours(
     assert browser_for(mia).post("/profile/notifications/choices/", form_data).status_code == 302
     incident, browser = IncidentFactory(environment=environment, severity=severity), Browser()
     with push_service(browser) as endpoint:
-        devices.register(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
+        devices.register_device(mia, name="Chrome on Android", **browser.build_subscription(endpoint))
         create_approval_request(incident, ian)
         deliver_messages()
     assert [payload["silent"] for payload in browser.got] == [silent]
@@ -238,7 +238,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
 
     # A handler that runs after the decision wakes no one.
     Notification.objects.all().delete()
-    void(ApprovalRequest.objects.get(), by=ian, reason="not needed")
+    void_request(ApprovalRequest.objects.get(), by=ian, reason="not needed")
     assert notify_of_event(Event.objects.filter(kind="question.rung_reached").first()) == 0
 
 

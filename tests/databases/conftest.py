@@ -18,7 +18,7 @@ from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.services import lifecycle
 from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.models.incidents import Incident
-from apps.releases.tracking.host_polling import poll_now
+from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -148,7 +148,7 @@ def release_with(scenario, postgres):
         postgres.migrate(sql)
         scenario.outside.run_action("vercel", "push", project="prj_portal", version="v2.32.0")
         scenario.outside.advance(300)
-        assert poll_now(scenario.environment).live != scenario.bad
+        assert poll_host_now(scenario.environment).live != scenario.bad
         reading.read_due()
         scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
 

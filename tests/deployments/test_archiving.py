@@ -116,7 +116,7 @@ def test_form_keeps_an_archived_scope_selected(production: Environment, ada: Per
 def test_archiving_keeps_freezes_and_production_accounts(production: Environment, ada: Person) -> None:
     connections = {"hosting": ConnectionFactory(organisation=production.organisation)}
     lifecycle.change_environment(production, by=ada, connections=connections)
-    lifecycle.freeze(
+    lifecycle.start_freeze(
         production.organisation, by=SYSTEM, stops="rollbacks", scope="environment", environment=production, reason="Why"
     )
 

@@ -17,7 +17,7 @@ from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.models.incidents import Incident
 from apps.releases.marking import mark_good
 from apps.releases.overview import summarize_environments
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
@@ -52,7 +52,7 @@ def get_status(deployment):
 def get_default(environment):
     """Return the default target's version, after checking that proposals and the overview agree on it."""
     environment = Environment.objects.get(pk=environment.pk)
-    target = select_default(list_targets(environment))
+    target = select_default_target(list_targets(environment))
     (summary,) = summarize_environments(Environment.objects.filter(pk=environment.pk))
     assert summary.rollback_target == (target.deployment if target else None)
     return target.deployment.version if target else None
@@ -317,7 +317,7 @@ def test_old_target_has_a_warning(production, ivo, days_old, later_count, warnin
     production.refresh_from_db()
 
     assert get_default(production) == "v0"
-    assert select_default(list_targets(production)).staleness == warning
+    assert select_default_target(list_targets(production)).staleness == warning
     browser = make_browser(ivo)
     for path in ("/", "/services/", "/services/portal/") if warning else ():
         assert warning in browser.get(path).content.decode(), path

@@ -22,7 +22,9 @@ from tests.errors import raises_code
 
 def create_freeze(person: Person, scope: str = "organisation", stops: str = "rollbacks", **target: object) -> Freeze:
     """Create a freeze as `person`. `stops` is the blocked action; `target` is the service or environment in scope."""
-    return lifecycle.freeze(person.organisation, by=person, stops=stops, scope=scope, reason="Look first", **target)
+    return lifecycle.start_freeze(
+        person.organisation, by=person, stops=stops, scope=scope, reason="Look first", **target
+    )
 
 
 def is_frozen(environment: Environment) -> bool:
@@ -95,7 +97,7 @@ def test_invalid_freeze_reports_field(ivo: Person, fields: dict[str, str], field
     fields = {"stops": "rollbacks", "scope": "organisation", "reason": "Look first", **fields}
 
     with pytest.raises(InvalidInputError) as exc_info:
-        lifecycle.freeze(ivo.organisation, by=ivo, **fields)
+        lifecycle.start_freeze(ivo.organisation, by=ivo, **fields)
 
     assert exc_info.value.extra["field"] == field
 

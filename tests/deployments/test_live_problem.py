@@ -128,7 +128,9 @@ def test_crashing_process_is_unhealthy_while_the_report_is_current(
 def test_faulty_release_is_not_imported_as_good(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
     report = build_report(monkeypatch, "new", PROBLEM)
     monkeypatch.setattr(hosted_releases, "fetch_host_report", lambda _, **options: report)
-    assert [release.reference for release in hosted_releases.list_importable(scenario.environment).releases] == ["old"]
+    assert [
+        release.reference for release in hosted_releases.list_importable_releases(scenario.environment).releases
+    ] == ["old"]
     for reference in ("new", "faulty"):
         with pytest.raises(InvalidInputError, match=f"problem with {reference}"):
             hosted_releases.import_releases(scenario.environment, [reference], by=scenario.rae)

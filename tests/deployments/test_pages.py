@@ -214,7 +214,7 @@ def test_other_tenants_and_stakeholders_cannot_make_changes(
 
 
 def test_stakeholder_sees_freeze_but_not_reason(production: Environment, ivo: Person, sam: Person) -> None:
-    lifecycle.freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The token leak")
+    lifecycle.start_freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The token leak")
 
     assert "The token leak" in get_text(make_browser(ivo).get("/services/portal/"))
     page = get_text(make_browser(sam).get("/services/portal/"))

@@ -48,7 +48,7 @@ def schedule_freeze(person, starts_in=-HOUR, repeat="weekly", scope="organisatio
     """Schedule a three-hour freeze, which by default is in effect."""
     start = database_now() + starts_in
     schedule = ScheduleInput(start, start + 3 * HOUR, "UTC", repeat)
-    return lifecycle.freeze(
+    return lifecycle.start_freeze(
         person.organisation,
         by=person,
         stops="deployments",
@@ -183,7 +183,7 @@ def test_only_the_author_cancels_before_the_start(production, ivo, ada, sam, mal
 def test_started_series_cannot_be_cancelled_even_between_occurrences(ivo, since_start):
     freeze = schedule_freeze(ivo, starts_in=DAY)
     with frozen_at(freeze.starts_at + since_start), pytest.raises(ForbiddenError):
-        lifting.cancel(freeze, by=ivo, reason="Hotfix")
+        lifting.cancel_own_freeze(freeze, by=ivo, reason="Hotfix")
 
 
 @pytest.mark.parametrize(("offset", "state"), [(-HOUR, "scheduled"), (HOUR, "active"), (DAY, "ended")])
@@ -306,5 +306,5 @@ def test_cancellation_voids_a_request_opened_while_it_waited_for_the_lock(ivo, a
         return lock_freeze(freeze)
 
     monkeypatch.setattr(lifting, "_lock_freeze", request_lift_then_lock)
-    lifting.cancel(freeze, by=ivo, reason="Typo")
+    lifting.cancel_own_freeze(freeze, by=ivo, reason="Typo")
     assert Freeze.objects.get().approval_request.state == "void"

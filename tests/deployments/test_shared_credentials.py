@@ -211,4 +211,4 @@ def test_check_tells_a_heroku_app_id_from_another_apps_name(simulators):
     )
     (_, id_account) = get_target_accounts(by_id)
     assert id_account.is_same(get_target_accounts(by_name)[1])
-    assert not id_account.is_same(get_target_accounts(connections.check(by_name, by=SYSTEM))[1])
+    assert not id_account.is_same(get_target_accounts(connections.run_connection_check(by_name, by=SYSTEM))[1])

@@ -246,7 +246,7 @@ def test_returning_alert_does_not_end_an_outage_that_responders_reported(environ
     if change == "updated":
         post_update(incident, by=commander, audience="internal", text="Payments still fail.")
     assert send_event(source).incident != incident
-    assert [row.recovered_at for row in scope.list_affected(incident)] == [None]
+    assert [row.recovered_at for row in scope.list_affected_environments(incident)] == [None]
 
 
 def test_returning_alert_ends_only_its_environment_even_if_another_is_archived(environment, source):
@@ -256,7 +256,7 @@ def test_returning_alert_ends_only_its_environment_even_if_another_is_archived(e
     Environment.objects.filter(pk=billing.pk).update(archived_at=timezone.now())
     advance_time(72 * HOUR)
     send_event(source)
-    rows = scope.list_affected(Incident.objects.get(pk=incident.pk))
+    rows = scope.list_affected_environments(Incident.objects.get(pk=incident.pk))
     assert [row.recovered_at is None for row in rows] == [False, True]
 
 

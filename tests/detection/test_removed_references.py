@@ -12,7 +12,7 @@ from apps.playbooks.models import Playbook
 from apps.readiness import evaluation
 from apps.rollbacks.advice import advisor
 from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.available_playbooks import select_default
+from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
@@ -55,9 +55,9 @@ def assert_suspended(scenario):
 def test_deleted_playbook_gives_way_to_another(scenario):
     scenario.publish(ONLY_HOSTING)
     scenario.publish(ONLY_HOSTING.replace("slug: ", "slug: other-"))
-    slug = select_default(scenario.incident).playbook.slug
+    slug = select_default_playbook(scenario.incident).playbook.slug
     Playbook.objects.filter(slug=slug).update(file_deleted_at=timezone.now())
-    assert select_default(scenario.incident).playbook.slug != slug
+    assert select_default_playbook(scenario.incident).playbook.slug != slug
     assert slug not in [offer.playbook for offer in list_offers(scenario.incident)]
 
 

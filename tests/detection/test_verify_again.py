@@ -13,7 +13,7 @@ from apps.deployments.models.services import Deployment, Environment
 from apps.deployments.services.locks import lock_environment
 from apps.detection import conflict_of_interest
 from apps.releases.marking import mark_good, mark_unfit
-from apps.releases.targets.candidates import list_targets, resolve_target, select_for_proposal
+from apps.releases.targets.candidates import list_targets, resolve_target, select_proposal_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.merging import merge_deployments
@@ -166,7 +166,7 @@ def test_adverse_evidence_excludes_a_target_until_a_user_marks_it_as_good(enviro
 
     assert get_eligibility(doubtful).status == "possibly_faulty"
     assert resolve_target(environment, None).version == "v1"
-    assert select_for_proposal([row for row in list_targets(environment) if row.deployment == doubtful]) is None
+    assert select_proposal_target([row for row in list_targets(environment) if row.deployment == doubtful]) is None
 
     mark_good(doubtful, by=engineer, reason="The database was down")
     assert resolve_target(environment, None) == doubtful

@@ -75,7 +75,7 @@ def _create_slot(organisation: Organisation, commander: Person, slot: dict[str, 
     connections = {}
     for role, provider in CONNECTIONS.items():
         account = slot["providers"][provider]
-        connections[role] = providers.connect(
+        connections[role] = providers.add_connection(
             organisation,
             by=SYSTEM,
             name=f"{provider} of {slot['name']}",

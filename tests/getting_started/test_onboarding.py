@@ -58,7 +58,7 @@ def test_next_deployment_provides_a_target_without_marks(
     assert NEXT_TARGET_TEXT in ana.get("/").text
 
     simulators.run_action("vercel", "push", project="prj_portal", version="v2.32.0", build_seconds=0)
-    host_polling.poll_now(Environment.objects.get())
+    host_polling.poll_host_now(Environment.objects.get())
 
     assert OnboardingProgress(Person.objects.get(email=ANA)).stage == "people"
 
@@ -167,7 +167,7 @@ def test_slow_host_falls_back_to_the_last_poll(
     assert OnboardingProgress(Person.objects.get(email=ANA)).has_target
 
     environment.live = environment.deployments.get(good=True)
-    assert not hosted_releases.list_importable(environment).is_from_last_poll
+    assert not hosted_releases.list_importable_releases(environment).is_from_last_poll
 
 
 def test_invite_link_is_shown_without_a_mail_server(ana: Client, settings: Any) -> None:

@@ -137,5 +137,5 @@ def test_failed_rollback_of_a_duplicate_is_retried_in_its_own_environment(scenar
     assert form["environment"] == scenario.environment
 
     responder = create_responder_for(survivor.service)
-    restricted = scope.for_viewer(survivor, get_internal_visibility(responder))
+    restricted = scope.copy_for_viewer(survivor, get_internal_visibility(responder))
     assert Situation(restricted, responder).current_run is None

@@ -108,7 +108,7 @@ def test_pages_declare_change_and_move(environment, billing, ian, browser_for) -
         browser.post(reverse("incidents:update_affected", args=[incident.pk]), {"parts": [invoices.pk], **marks})
     assert "Invoices (degraded performance)" in browser.get(incident.status_url).content.decode()
     browser.post(reverse("incidents:update_impact", args=[incident.pk, billing.pk]), {"impact": "recovered"})
-    assert scope.list_affected(incident)[1].recovered_at
+    assert scope.list_affected_environments(incident)[1].recovered_at
     response = browser.post(reverse("incidents:move", args=[incident.pk]), {"environment": billing.pk}, follow=True)
     assert response.status_code == 200
     assert scope.get_environments(Incident.objects.get()) == [billing, environment]
@@ -165,7 +165,7 @@ def test_any_failing_environment_guards_the_resolution(environment, billing, inc
 def test_alert_joins_the_incident_and_withdraws_a_recovery(billing, incident) -> None:
     scope_changes.set_impacts(incident, [ImpactChange(billing, recovered=True)], by=SYSTEM)
     assert record_detection(billing, title="Errors", description="5xx", severity="P2") == incident
-    assert scope.list_affected(incident)[1].recovered_at is None
+    assert scope.list_affected_environments(incident)[1].recovered_at is None
 
 
 def test_move_replaces_the_environment_with_its_suspect_and_commander(

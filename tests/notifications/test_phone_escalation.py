@@ -9,7 +9,7 @@ import pytest
 from django.test import Client
 
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.reminders import remind
+from apps.approvals.requests.reminders import remind_approvers
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.sample_message import send_test_notification
 from apps.notifications.models import Notification
@@ -75,7 +75,7 @@ def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_
     approval_request = request_approval(incident, ian)
     deliver_messages()
     assert list_twilio_requests(provider_simulators) == [], "the initial request must not trigger an SMS or a call"
-    remind(approval_request, by=ian, slot_position=1)
+    remind_approvers(approval_request, by=ian, slot_position=1)
     assert describe_reminder_channels(approval_request, 1) == ["Mia Castellano via email, SMS and phone call"]
     deliver_messages()
     (_, called, spoken), (_, texted, text) = list_twilio_requests(provider_simulators)
@@ -110,19 +110,19 @@ def test_phone_reminders_respect_severity_closed_requests_and_preferences(provid
     approval_request = request_approval(incident, ian)
     # Mia has disabled SMS, so only a call is queued.
     preferences.update_preferences(mia, channels=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
-    remind(approval_request, by=ian)
+    remind_approvers(approval_request, by=ian)
     consume_events()
     assert list(
         Notification.objects.filter(delivery_channel__in=["text", "call"]).values_list("delivery_channel", flat=True)
     ) == ["call"]
     # The call is dropped because the request is closed before delivery.
-    questions.void(approval_request, by=ian, reason="not needed")
+    questions.void_request(approval_request, by=ian, reason="not needed")
     deliver_messages()
     assert list_twilio_requests(provider_simulators) == []
     # A P3 reminder queues no further call.
     incident.severity = "P3"
     incident.save(update_fields=["severity"])
-    remind(request_approval(incident, ian), by=ian)
+    remind_approvers(request_approval(incident, ian), by=ian)
     assert Notification.objects.filter(delivery_channel="call").count() == 1
 
 

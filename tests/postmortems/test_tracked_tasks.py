@@ -115,8 +115,8 @@ def test_polling_detects_closed_issue(slug, task, provider_simulators):
     assert tracked_tasks.poll_due_issues() == 0, "each issue is polled at most once every ten minutes"
     # Bypass that rate limit.
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("apps.accounts.authentication.attempt_counter.get_count", lambda key: 0)
-        patch.setattr("apps.accounts.authentication.attempt_counter.increment", lambda key, window: 1)
+        patch.setattr("apps.accounts.authentication.attempt_counter.get_attempt_count", lambda key: 0)
+        patch.setattr("apps.accounts.authentication.attempt_counter.count_attempt", lambda key, window: 1)
         assert tracked_tasks.poll_due_issues() == 1
     task.refresh_from_db()
     assert task.state == "not_applicable"

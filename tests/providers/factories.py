@@ -1,4 +1,4 @@
-"""Connection factory. It uses `lifecycle.connect` so that credentials are encrypted."""
+"""Connection factory. It uses `lifecycle.add_connection` so that credentials are encrypted."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class ConnectionFactory(DjangoModelFactory):
         if kwargs["provider"] == "vercel":
             kwargs.setdefault("settings", {"project_id": "prj_1"})
             kwargs.setdefault("credentials", {"token": "a-token"})
-        return lifecycle.connect(kwargs.pop("organisation"), by=SYSTEM, **kwargs)
+        return lifecycle.add_connection(kwargs.pop("organisation"), by=SYSTEM, **kwargs)
 
 
 def redirect_connection(connection: Connection, **fields: Any) -> None:

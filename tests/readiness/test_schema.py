@@ -11,7 +11,7 @@ from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
 from apps.readiness.models import EnvironmentReadiness
-from apps.releases.tracking.host_polling import poll_now
+from apps.releases.tracking.host_polling import poll_host_now
 from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.consumers import consume_events
 from tests.accounts.conftest import make_api_client, sign_in
@@ -116,7 +116,7 @@ def test_additive_sqlx_migration_is_reported_before_the_incident(postgres, provi
 
     def release(version, **fields):
         provider_simulators.run_action("vercel", "push", project="prj_portal", version=version, deployment=version)
-        poll_now(Environment.objects.get())
+        poll_host_now(Environment.objects.get())
         post(
             admin,
             "/deployments",

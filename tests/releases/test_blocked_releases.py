@@ -19,10 +19,10 @@ def test_release_built_during_a_pin_becomes_an_unrated_target(provider_simulator
     provider_simulators.run_action("netlify", "switch", version=GOOD_VERSION)
     provider_simulators.run_action("netlify", "hold", held=True)
     provider_simulators.advance(60)
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
 
     references = provider_simulators.run_action("netlify", "push", version="v1.3.0")["references"]
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
 
     fix = list_targets(environment)[0]
     assert (fix.deployment.reference, fix.known_good) == (references["v1.3.0"], False)

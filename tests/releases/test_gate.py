@@ -57,10 +57,10 @@ def test_destructive_migration_requires_down_instructions(production: Environmen
 
 def test_only_release_freeze_blocks_gate(production: Environment, ivo: Person, monkeypatch) -> None:
     stub_playbooks(monkeypatch, "portal-release-rollback")
-    lifecycle.freeze(ivo.organisation, by=ivo, stops="rollbacks", scope="organisation", reason="Look first")
+    lifecycle.start_freeze(ivo.organisation, by=ivo, stops="rollbacks", scope="organisation", reason="Look first")
     assert check_gate(production).passes
 
-    lifecycle.freeze(
+    lifecycle.start_freeze(
         ivo.organisation,
         by=ivo,
         stops="deployments",

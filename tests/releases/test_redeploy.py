@@ -134,7 +134,7 @@ def test_rule_sets_required_approvers(pinned: Environment, ivo: Person, tess: Pe
 
 def test_deployment_freeze_blocks_approved_redeployment(pinned: Environment, ivo: Person, tess: Person) -> None:
     cast_vote(request_redeploy(pinned, ivo), tess)
-    lifecycle.freeze(
+    lifecycle.start_freeze(
         ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The cause is not known"
     )
     assert not gate_passes(pinned)

@@ -157,7 +157,7 @@ def set_up_manual_promotion(outside: Simulators, environment: Environment) -> No
     token = outside.describe()["vercel"]["credentials"]["token"]
     url, headers = f"{outside.get_url('vercel')}/v9/projects/prj_portal", {"Authorization": f"Bearer {token}"}
     assert send_request(url, "PATCH", headers=headers, data={"autoAssignCustomDomains": False}).status == 200
-    host_polling.poll_now(environment)
+    host_polling.poll_host_now(environment)
     roll_back_and_build_fix(outside, environment)
 
 

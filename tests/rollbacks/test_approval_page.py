@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.approvals.requests.reminders import remind
+from apps.approvals.requests.reminders import remind_approvers
 from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models.runs import Rollback, Worker
@@ -100,7 +100,7 @@ def test_reminder_is_rejected_after_approval(scenario: Scenario, pending_rollbac
 
     scenario.approve(pending_rollback)
     with pytest.raises(ApplicationError, match="is closed"):
-        remind(pending_rollback.approval_request, by=scenario.rae)
+        remind_approvers(pending_rollback.approval_request, by=scenario.rae)
 
 
 def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:

@@ -233,7 +233,7 @@ def test_built_in_playbook_produces_expected_state(
     step_states = [(step.name, step.state, step.message) for step in rollback.steps.order_by("position")]
     assert rollback.state == "succeeded", (rollback.reason, step_states)
     assert case.read_state(world) == case.expected
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
     assert str(environment.live) == get_live_version(world, case.project)  # the portal matches the provider
     assert_claims_match_journal(rollback, journal, pages, get_role_holder(environment.organisation, "stakeholder"))
     assert rollback.stages.count() == len(json.loads(bytes(rollback.plan.canonical)).get("verification", []))

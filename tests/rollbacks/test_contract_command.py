@@ -65,7 +65,7 @@ def list_details(kind: str, name: str) -> list[Any]:
 
 
 def freeze_organisation(person: Person, stops: str = "rollbacks") -> None:
-    lifecycle.freeze(person.organisation, by=SYSTEM, stops=stops, scope="organisation", reason="Investigating")
+    lifecycle.start_freeze(person.organisation, by=SYSTEM, stops=stops, scope="organisation", reason="Investigating")
 
 
 def test_checks_are_read_only_by_default(connection, admin, driver):
@@ -113,7 +113,7 @@ def test_production_connection_and_its_account_are_refused(connection, admin, dr
 def test_freeze_blocks_the_rollback(connection, admin, driver, scope):
     if scope == "same account":
         staging = create_hosted_environment(admin.organisation, driver, name="staging", kind="staging")
-        lifecycle.freeze(
+        lifecycle.start_freeze(
             admin.organisation, by=SYSTEM, stops="rollbacks", scope="service", service=staging.service, reason="Test"
         )
     elif scope == "global":

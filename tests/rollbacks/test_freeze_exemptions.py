@@ -34,7 +34,7 @@ steps:
 
 def schedule_freeze(person):
     schedule = ScheduleInput(ends_at=database_now() + timedelta(days=1))
-    lifecycle.freeze(
+    lifecycle.start_freeze(
         person.organisation, by=person, stops="deployments", scope="organisation", reason="Weekend", schedule=schedule
     )
 

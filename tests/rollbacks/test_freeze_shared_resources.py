@@ -27,7 +27,7 @@ FROZEN_MESSAGE = "targets resources used by portal production, and portal produc
 
 def freeze_production(scenario: Scenario, stops: str = "rollbacks") -> Freeze:
     """Freeze production as rae."""
-    return services.freeze(
+    return services.start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops=stops,
@@ -69,7 +69,7 @@ def test_staging_freeze_blocks_production_only_on_shared_resources(scenario: Sce
         scenario, ConnectionFactory(organisation=scenario.organisation, settings={"project_id": "prj_own"})
     )
     services.change_environment(other_environment, by=SYSTEM, connections={"cache": shared_connection})
-    services.freeze(
+    services.start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="rollbacks",

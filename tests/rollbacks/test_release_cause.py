@@ -196,10 +196,10 @@ def test_later_external_rollback_is_not_attributed_to_the_run(scenario):
     fix = scenario.outside.run_action("vercel", "push", project="prj_portal", version="v2.31.1")["deployment"]
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=fix)
     scenario.outside.advance(30)
-    assert host_polling.poll_now(Environment.objects.get()).live.reference == fix
+    assert host_polling.poll_host_now(Environment.objects.get()).live.reference == fix
 
     deploy_externally(scenario, "v2.30.4")
-    host_polling.poll_now(Environment.objects.get())
+    host_polling.poll_host_now(Environment.objects.get())
 
     assert sorted(list_marked().values()) == [run.reference, "someone"]
 
@@ -231,7 +231,7 @@ def test_undo_that_a_poll_sees_first_belongs_to_the_run(scenario):
     assert scenario.run(run).state == "needs_operator"
     deploy_externally(scenario, scenario.bad.version)
 
-    environment = host_polling.poll_now(Environment.objects.get())
+    environment = host_polling.poll_host_now(Environment.objects.get())
 
     assert (environment.live, list_marked()) == (scenario.bad, {})
     assert not Event.objects.filter(kind="deployment.seen_live").exists()

@@ -200,7 +200,7 @@ def test_step_rejected_during_pause_needs_operator_on_resume(scenario: Scenario,
 
 def test_externally_voided_approval_request_needs_operator(scenario: Scenario) -> None:
     rollback = run_to_gate(scenario)
-    questions.void(get_step_approval_request(rollback), by=scenario.ava, reason="It was a mistake")
+    questions.void_request(get_step_approval_request(rollback), by=scenario.ava, reason="It was a mistake")
     assert step_approvals.stop_withdrawn_steps() == 1
     assert step_approvals.stop_withdrawn_steps() == 0
     rollback.refresh_from_db()

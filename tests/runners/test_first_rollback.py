@@ -48,12 +48,12 @@ def team(transactional_db, tmp_path, monkeypatch):
 def poll(directory, releases):
     (directory / "releases").write_text(releases.replace(" ", "\n"))
     host.clear_cache()
-    return host_polling.poll_now(Environment.objects.get())
+    return host_polling.poll_host_now(Environment.objects.get())
 
 
 def get_preselected_version():
     """Return the version that forms preselect from stored results, after checking that the services table agrees."""
-    target = candidates.select_for_proposal(candidates.list_targets(Environment.objects.get(), query_host=False))
+    target = candidates.select_proposal_target(candidates.list_targets(Environment.objects.get(), query_host=False))
     (summary,) = summarize_environments(Environment.objects.all())
     assert summary.rollback_target == (target.deployment if target else None)
     return target.deployment.version if target else None
@@ -90,7 +90,9 @@ def test_previous_release_is_proposed_with_a_warning(team, tmp_path, polls):
     advice = team.requester.get(f"/api/v1/incidents/{Rollback.objects.get().incident_id}/advice").json()
     assert "rollback" in [option["strategy"] for option in advice["options"]]
     assert not Deployment.objects.filter(good=True).exists()
-    assert candidates.select_default(candidates.list_targets(environment)) is None, "unattended runs have no target"
+    assert candidates.select_default_target(candidates.list_targets(environment)) is None, (
+        "unattended runs have no target"
+    )
 
 
 def test_fallback_yields_to_any_evidence(team, tmp_path):

@@ -68,7 +68,7 @@ def test_migration_is_backed_up_reverted_and_checked(
     connection = ConnectionFactory(
         organisation=scenario.organisation, provider="command", settings={"place": "shop"}, runner=runner.pk
     )
-    assert lifecycle.check(connection, by=SYSTEM).check_ok
+    assert lifecycle.run_connection_check(connection, by=SYSTEM).check_ok
     attach_connection(scenario, "database", connection)
     PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 

@@ -80,7 +80,9 @@ def test_revocation_names_the_connections_which_then_fail_their_check(admin: Per
     url = reverse("providers:revoke_runner", args=[connection.runner_id])
     assert connection.name in browser.get(url).text
     browser.post(url)
-    assert [finding["code"] for finding in connections.check(connection, by=admin).findings] == ["runner"]
+    assert [finding["code"] for finding in connections.run_connection_check(connection, by=admin).findings] == [
+        "runner"
+    ]
     assert 'data-runner-state="revoked"' in browser.get(f"/connections/{connection.pk}/").text
 
 

@@ -301,7 +301,7 @@ def test_https_probe_verifies_the_certificate(tmp_path, monkeypatch):
 def test_connection_error_clears_once_its_cause_is_gone(site, start_runner):
     runner, _ = start_runner(site.build_config(), OrganisationFactory())
     site.switch_path.chmod(0o600)
-    assert not connections.check(create_script_connection(runner), by=SYSTEM).check_ok
+    assert not connections.run_connection_check(create_script_connection(runner), by=SYSTEM).check_ok
     site.switch_path.chmod(0o700)
     assert rechecks.recheck_due_connections() == 0
     Connection.objects.update(checked_at=timezone.now() - timedelta(minutes=1))

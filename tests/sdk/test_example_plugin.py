@@ -34,7 +34,7 @@ def acme_api(installed_example: Path, allow_loopback: None, monkeypatch: pytest.
 
 
 def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scenario, acme_api: Any) -> None:
-    connection = connections.connect(
+    connection = connections.add_connection(
         scenario.organisation,
         by=SYSTEM,
         name="Acme shop",
@@ -43,7 +43,7 @@ def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scena
         settings={"app": "shop"},
         credentials={"token": "deploy-token"},
     )
-    assert connections.check(connection, by=SYSTEM).check_ok
+    assert connections.run_connection_check(connection, by=SYSTEM).check_ok
 
     deployments.change_environment(
         scenario.environment,
@@ -52,7 +52,7 @@ def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scena
         serving={"path": "/version", "json": "release"},
         connections={"hosting": connection},
     )
-    environment = host_polling.poll_now(scenario.environment)
+    environment = host_polling.poll_host_now(scenario.environment)
     assert environment.live.reference == "rel-2"
     (target,) = hosted_releases.import_releases(environment, ["rel-1"], by=scenario.rae)
     scenario.incident.refresh_from_db()

@@ -60,7 +60,7 @@ def is_blocked(run: Rollback) -> bool:
 def test_no_route_names_a_hidden_service(scenario: Scenario, shop: Environment, nell: Person) -> None:
     hidden = scenario.environment
     for stops in ("deployments", "rollbacks"):
-        services.freeze(
+        services.start_freeze(
             scenario.organisation,
             by=scenario.rae,
             stops=stops,

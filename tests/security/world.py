@@ -191,7 +191,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
     }
     due_at = timezone.now() + timedelta(hours=1)
     checklist = checklists.create_checklist(incident, uuid4(), "After", [{"text": "Look", "due_at": due_at}], by=SYSTEM)
-    freeze = deployments.freeze(
+    freeze = deployments.start_freeze(
         tenant.organisation,
         by=people["operator"],
         stops="deployments",
@@ -200,7 +200,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
         environment=environment,
         reason="Hold",
     )
-    scheduled_freeze = deployments.freeze(
+    scheduled_freeze = deployments.start_freeze(
         tenant.organisation,
         by=people["operator"],
         stops="deployments",
@@ -330,7 +330,7 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
 def _request_kill_switch_lift(tenant: Tenant) -> ApprovalRequest:
     """Create an approval request that has only the generic page: lifting the organisation's kill switch."""
     actor = tenant.people["operator"]
-    kill_switch = deployments.freeze(
+    kill_switch = deployments.start_freeze(
         tenant.organisation, by=actor, stops="rollbacks", scope="organisation", reason="Hold"
     )
     return lifting.request_lift(kill_switch, by=actor, reason="Resolved")

@@ -100,7 +100,9 @@ def test_runs_in_hidden_or_non_production_environments_are_not_described(inciden
     other = EnvironmentFactory(service=incident.service, name="other", kind=kind)
     run = HistoryBuilder(other).rollback(incident)
     assert list_runs(incident) == ([run] if kind == "production" else [])
-    assert list_runs(scope.for_viewer(incident, Visibility(environments=frozenset({incident.environment_id})))) == []
+    assert (
+        list_runs(scope.copy_for_viewer(incident, Visibility(environments=frozenset({incident.environment_id})))) == []
+    )
 
 
 def test_merge_keeps_a_promised_deadline_over_a_default_one(incident, ian):

@@ -15,7 +15,7 @@ from django.core.management import CommandError, call_command
 from apps.accounts.models import Organisation
 from apps.timeline.anchors import signatures, writer
 from apps.timeline.anchors.writer import write_due_anchors
-from apps.timeline.audit.export import iter_lines
+from apps.timeline.audit.export import iter_export_lines
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
@@ -69,7 +69,7 @@ def test_partial_export_reports_its_range_and_is_checked_against_anchors(
     anchored_seq = json.loads(settings.ANCHOR_FILE.read_text())["seq"]
     partial_export = tmp_path / "part.jsonl"
     # The period starts at record 5 and ends just before the last record.
-    partial_export.write_text("".join(iter_lines(audited_org, events[4].recorded_at, events[-1].recorded_at)))
+    partial_export.write_text("".join(iter_export_lines(audited_org, events[4].recorded_at, events[-1].recorded_at)))
     exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
     assert exit_code == 0, output
     assert f"Partial export of {audited_org.slug}: records 5 to {len(events) - 1}." in output

@@ -92,10 +92,10 @@ def test_failing_anchor_webhook_is_a_warning(audited_org: Organisation, settings
 
     settings.ANCHOR_WEBHOOKS = ["https://example.com/hook-token-123"]
     write_due_anchors()
-    webhooks.deliver_pending(fail_delivery)
+    webhooks.deliver_pending_anchors(fail_delivery)
     assert get_finding_level("Webhook example.com returned HTTP 500. Delivery will be retried.") == doctor.WARNING
     assert "hook-token-123" not in "".join(get_findings())
-    webhooks.deliver_pending(lambda url, line: None)
+    webhooks.deliver_pending_anchors(lambda url, line: None)
     assert get_finding_level("Latest anchors delivered to example.com") == doctor.OK
 
 

@@ -14,7 +14,7 @@ from django.db import DatabaseError, connection, transaction
 from apps.accounts.models import Organisation, Person
 from apps.people.users import erasure
 from apps.timeline.anchors.writer import write_due_anchors
-from apps.timeline.audit.export import iter_lines
+from apps.timeline.audit.export import iter_export_lines
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
@@ -106,7 +106,7 @@ def test_tampering_with_redacted_entry_is_detected(erased_person: Person, tmp_pa
 def test_partial_export_notes_that_redactions_need_full_log(erased_person: Person, tmp_path: Path) -> None:
     first_event = Event.objects.get(text__contains="a first line")
     partial_export = tmp_path / "part.jsonl"
-    partial_export.write_text("".join(iter_lines(erased_person.organisation, first_event.recorded_at)))
+    partial_export.write_text("".join(iter_export_lines(erased_person.organisation, first_event.recorded_at)))
     exit_code, output = verify_record(partial_export)
     assert exit_code == 0, output
     assert "requires a full export" in output

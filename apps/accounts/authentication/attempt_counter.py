@@ -21,7 +21,7 @@ RETURNING value::bigint
 GET_COUNT_SQL = f"SELECT value::bigint FROM {CACHE_TABLE} WHERE cache_key = %s AND expires > %s"  # nosec B608 # our own table name
 
 
-def increment(key: str, window: timedelta) -> int:
+def count_attempt(key: str, window: timedelta) -> int:
     """Count an attempt and return the total. The counter resets after `window` without attempts."""
     now = timezone.now()
     with connection.cursor() as cursor:
@@ -29,7 +29,7 @@ def increment(key: str, window: timedelta) -> int:
         return int(cursor.fetchone()[0])
 
 
-def get_count(key: str) -> int:
+def get_attempt_count(key: str) -> int:
     """Return the current count without incrementing it."""
     with connection.cursor() as cursor:
         cursor.execute(GET_COUNT_SQL, [_build_cache_key(key), timezone.now()])
@@ -37,9 +37,9 @@ def get_count(key: str) -> int:
     return int(row[0]) if row else 0
 
 
-def claim_first(key: str, window: timedelta) -> bool:
+def claim_first_attempt(key: str, window: timedelta) -> bool:
     """Count and return True if this is the first attempt within `window`. Only one concurrent caller wins."""
-    return not get_count(key) and increment(key, window) == 1
+    return not get_attempt_count(key) and count_attempt(key, window) == 1
 
 
 def _build_cache_key(key: str) -> str:

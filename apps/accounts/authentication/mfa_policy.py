@@ -16,7 +16,7 @@ from apps.accounts.permissions.checks import get_permissions, get_scopes_with_pe
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.timeline.audit_log import record_event
 
-DISABLE_ACTION = "factor.release"
+DISABLE_MFA_ACTION = "factor.release"
 PRIVILEGED_PERMISSIONS = frozenset({ADMINISTER, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION})
 
 
@@ -26,7 +26,7 @@ def has_mfa(user: User | None) -> bool:
     return user is not None and Authenticator.objects.filter(user=user, type__in=factor_types).exists()
 
 
-def may_proceed(person: Person) -> PermissionResult:
+def may_proceed_under_mfa_policy(person: Person) -> PermissionResult:
     """Check that the person meets the organisation's MFA policy. Runs no query if MFA is not required."""
     needs_mfa = person.organisation.mfa_required_since is not None and is_privileged(person)
     if not needs_mfa or has_mfa(person.user):
@@ -49,7 +49,7 @@ def is_privileged(person: Person) -> bool:
 
 
 @transaction.atomic
-def set_required(organisation: Organisation, required: bool, *, by: Person) -> Organisation:
+def set_mfa_required(organisation: Organisation, required: bool, *, by: Person) -> Organisation:
     """Enable or disable the MFA requirement. Disabling it needs a second person's approval.
 
     The person who enables it must already have MFA, so that at least one administrator keeps access.
@@ -63,7 +63,7 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
         raise ApplicationError("Set up two-factor authentication in your own profile first. Nothing was changed.")
     if not required:
         change = SensitiveChange(
-            action=DISABLE_ACTION,
+            action=DISABLE_MFA_ACTION,
             subject=organisation,
             title="Stop requiring two-factor authentication",
             arguments={},
@@ -75,7 +75,7 @@ def set_required(organisation: Organisation, required: bool, *, by: Person) -> O
     return _save_requirement(organisation, required, by)
 
 
-def apply_approved_disable(by: Person, arguments: Mapping[str, object]) -> None:
+def apply_approved_mfa_disable(by: Person, arguments: Mapping[str, object]) -> None:
     """Disable the MFA requirement after a second person has approved it."""
     may(by, ADMINISTER, by.organisation).raise_if_denied()
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id)

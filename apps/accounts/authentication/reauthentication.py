@@ -104,7 +104,7 @@ class ReauthenticationMethods:
         return bool(self.form_fields or self.sso_provider or self.silent_sso_provider)
 
 
-def get_methods(user: Any) -> ReauthenticationMethods:
+def get_reauthentication_methods(user: Any) -> ReauthenticationMethods:
     """Return the methods by which the user can prove their identity again: password, code, passkey and SSO."""
     factor_types = set(Authenticator.objects.filter(user=user).values_list("type", flat=True))
     availability = {
@@ -136,7 +136,7 @@ def may_enrol_first_factor(request: HttpRequest) -> bool:
     is_recent = time.time() - sso_sign_in["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
     if not is_recent:
         return False
-    has_password_or_factor = bool(get_methods(request.user).form_fields)
+    has_password_or_factor = bool(get_reauthentication_methods(request.user).form_fields)
     return not has_password_or_factor
 
 
@@ -146,13 +146,13 @@ def complete_reauthentication(request: HttpRequest, form: Any) -> None:
         reauthenticate_by_password(request)
     else:
         form.save()
-    sessions.rotate_key(request)
+    sessions.rotate_session_key(request)
 
 
 def store_sso_auth_time(request: HttpRequest, auth_time: float) -> None:
     """Store when the SSO provider last authenticated the user (Unix time), and rotate the session key."""
     request.session[SSO_AUTH_TIME_KEY] = {"user": str(request.user.pk), "at": auth_time}
-    sessions.rotate_key(request)
+    sessions.rotate_session_key(request)
 
 
 def store_sso_identification(request: HttpRequest) -> None:

@@ -50,7 +50,7 @@ class SessionInfo:
     started_at: datetime
 
 
-def list_active(user: User) -> list[SessionInfo]:
+def list_active_sessions(user: User) -> list[SessionInfo]:
     """Return the user's active sessions, latest first."""
     user_sessions = UserSession.objects.filter(user=user).order_by("-created_at")
     unexpired = Session.objects.filter(
@@ -73,7 +73,7 @@ def describe_user_agent(user_agent: str) -> str:
     return f"{browser} on {system}" if system else browser
 
 
-def update_expiry(request: HttpRequest) -> None:
+def update_session_expiry(request: HttpRequest) -> None:
     """Expire the session SESSION_COOKIE_AGE after sign-in or SESSION_IDLE_SECONDS after the last activity.
 
     Only user-initiated requests count as activity, not background updates. To keep writes rare, the expiry is saved
@@ -108,7 +108,7 @@ def _is_user_initiated(request: HttpRequest) -> bool:
     return request.headers.get("Sec-Fetch-Mode", "navigate") == "navigate" and "HX-Request" not in request.headers
 
 
-def revoke(user: User, *, except_key: str | None = None, only_keys: Collection[str] | None = None) -> int:
+def revoke_sessions(user: User, *, except_key: str | None = None, only_keys: Collection[str] | None = None) -> int:
     """Delete the user's sessions (all, all but `except_key`, or just `only_keys`) and return the count."""
     user_sessions = UserSession.objects.filter(user=user).exclude(session_key=except_key or "")
     if only_keys is not None:
@@ -120,10 +120,10 @@ def revoke(user: User, *, except_key: str | None = None, only_keys: Collection[s
 
 
 @transaction.atomic
-def revoke_others(request: HttpRequest) -> int:
+def end_other_sessions(request: HttpRequest) -> int:
     """Revoke all of the user's sessions except the current one, and return the count."""
     user = cast(User, request.user)
-    revoked_count = revoke(user, except_key=request.session.session_key)
+    revoked_count = revoke_sessions(user, except_key=request.session.session_key)
     record_account_event(SESSIONS_ENDED, user, count=revoked_count)
     return revoked_count
 
@@ -159,7 +159,7 @@ def reclaim_account(user: User) -> None:
     user.is_email_unverified = False
     user.save(update_fields=["password", "is_email_unverified"])
     Authenticator.objects.filter(user=user).delete()
-    revoke(user)
+    revoke_sessions(user)
     with unrestricted():  # bypass row-level security to reach all of the user's organisations
         for person in Person.objects.filter(user=user).order_by("organisation_id"):
             revoke_credentials(CredentialRevocation(person, by=person, is_account_reclaimed=True))
@@ -169,11 +169,11 @@ def reclaim_account(user: User) -> None:
 def revoke_if_inactive(user: User | None) -> None:
     """Delete a deactivated user's sessions and SSO link, unless the user is active in another organisation."""
     if user is not None and not list_active_people(user):
-        revoke(user)
+        revoke_sessions(user)
         SocialAccount.objects.filter(user=user).delete()
 
 
-def rotate_key(request: HttpRequest) -> None:
+def rotate_session_key(request: HttpRequest) -> None:
     """Rotate the session key to invalidate a leaked or fixated one."""
     old_key = request.session.session_key
     request.session.cycle_key()

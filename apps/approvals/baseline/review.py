@@ -22,7 +22,7 @@ from apps.approvals.baseline.descriptions import ChangeGroup, group_changes
 from apps.approvals.baseline.entries import Entry
 from apps.approvals.baseline.unreviewed import describe_outcomes, list_unconfirmed_waivers, list_unreviewed_changes
 from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
-from apps.approvals.requests.lifecycle import StaleRequestError, hash_content, void
+from apps.approvals.requests.lifecycle import StaleRequestError, hash_content, void_request
 from apps.approvals.rules.removed_approvers import is_team_of_one, works_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
@@ -137,7 +137,7 @@ def withdraw_outdated_reviews() -> int:
 def _withdraw_if_outdated(pending: ApprovalRequest) -> bool:
     is_outdated = not _count_covered(pending, list_reviewable(pending.organisation))
     if is_outdated:
-        void(pending, by=SYSTEM, reason="its changes have since been approved, undone or replaced")
+        void_request(pending, by=SYSTEM, reason="its changes have since been approved, undone or replaced")
     return is_outdated
 
 
@@ -169,7 +169,7 @@ def request_review(organisation: Organisation, *, by: Person, changes_hash: str)
         raise ApplicationError("There are no changes to review.", code="nothing_to_review")
     for pending in get_open_reviews().filter(organisation=organisation):
         if Binding.from_json(pending.control_change.binding).changes != changes:
-            void(pending, by=by, reason="replaced by a review of the current changes")
+            void_request(pending, by=by, reason="replaced by a review of the current changes")
     count = len(group_changes(organisation.pk, changes))
     title = f"Review {count} configuration change{'s' if count > 1 else ''}"
     change = SensitiveChange(control_changes.REVIEW_ACTION, organisation, title, {}, frozenset({APPROVE}))

@@ -64,7 +64,7 @@ def lock_requests(joint_id: UUID) -> list[ApprovalRequest]:
     return list(ApprovalRequest.objects.select_for_update(no_key=True).filter(joint_id=joint_id).order_by("pk"))
 
 
-def is_satisfied(approval_request: ApprovalRequest) -> bool:
+def is_request_satisfied(approval_request: ApprovalRequest) -> bool:
     """Return whether the request has every approval, or the confirmation, that it needs."""
     if self_approval.needs_no_approvers(approval_request):
         return approval_request.confirmed_by_id is not None
@@ -83,10 +83,10 @@ def get_vote_scope(person: Person, requests: Sequence[ApprovalRequest], *, now: 
     confirmations = []
     denial_reasons = []
     for approval_request in requests:
-        if is_satisfied(approval_request) or not can_see(person, approval_request):
+        if is_request_satisfied(approval_request) or not can_see(person, approval_request):
             continue
         if self_approval.needs_no_approvers(approval_request):  # someone who may start it only has to confirm it
-            permission = self_approval.may_start(person, approval_request, now=now)
+            permission = self_approval.may_start_without_approvers(person, approval_request, now=now)
             if permission:
                 confirmations.append(approval_request)
             else:
@@ -164,7 +164,7 @@ def _approve(requests: Sequence[ApprovalRequest], scope: VoteScope, ballot: Ball
         cast_votes.append(vote)
     for confirmed_request in scope.confirmations:
         _confirm(confirmed_request, by)
-    if all(map(is_satisfied, requests)):
+    if all(map(is_request_satisfied, requests)):
         _grant(requests, by)
     return cast_votes[0] if cast_votes else None
 

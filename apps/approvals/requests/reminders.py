@@ -27,7 +27,7 @@ MIN_REMINDER_INTERVAL = timedelta(minutes=1)
 
 
 @transaction.atomic
-def remind(approval_request: ApprovalRequest, *, by: Person, slot_position: int | None = None) -> str:
+def remind_approvers(approval_request: ApprovalRequest, *, by: Person, slot_position: int | None = None) -> str:
     """Remind the approvers whose votes are missing, and return the names of their roles.
 
     `slot_position` limits the reminder to one required vote. Raises ForbiddenError, ApplicationError (request closed),

@@ -19,7 +19,9 @@ from apps.people.users.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_c
 MAX_LISTED_NAMES = 3
 
 
-def list_blockers(approval_requests: Sequence[ApprovalRequest], requester_permission: str, verb: str) -> list[str]:
+def list_approval_blockers(
+    approval_requests: Sequence[ApprovalRequest], requester_permission: str, verb: str
+) -> list[str]:
     """Return why each of one requester's unsaved requests could never be granted under its `rule`, or "".
 
     If another holder of `requester_permission` could get them all granted, the remedy is to ask them to `verb` it.

@@ -29,7 +29,9 @@ def needs_no_approvers(approval_request: ApprovalRequest) -> bool:
     return not approval_request.slots.all()
 
 
-def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
+def may_start_without_approvers(
+    person: Person, approval_request: ApprovalRequest, *, now: datetime
+) -> PermissionResult:
     """Check whether `person` may start the requested action without other approvers."""
     if not needs_no_approvers(approval_request):
         return deny("This request requires approval from other users.")
@@ -42,26 +44,26 @@ def may_start(person: Person, approval_request: ApprovalRequest, *, now: datetim
 
 
 @transaction.atomic
-def start(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> bool:
+def start_without_approvers(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) -> bool:
     """Grant a request that needs no approvers and run its action. Return False if it was already granted.
 
     The caller must have checked for a recent sign-in or a token with the `approve` scope. Raises the same errors as a
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
     approval_request = lock_request(approval_request)
-    # `may_start` checks this too, but an unauthorised user must get ForbiddenError before any other result.
+    # `may_start_without_approvers` checks this too, but an unauthorised user must get ForbiddenError before any other result.
     may(by, PROPOSE, approval_request.environment).raise_if_denied()
     if approval_request.joint_id:
         raise ApplicationError("This request is part of a joint approval and cannot be started separately.")
     require_current_content(approval_request, ballot.content_hash)
     if approval_request.state == ApprovalState.GRANTED and needs_no_approvers(approval_request):
         return False
-    permission = may_start(by, approval_request, now=database_now())
+    permission = may_start_without_approvers(by, approval_request, now=database_now())
     if not permission:
         raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
 
     require_acceptance(approval_request, ballot.accepts, ballot.confirm)  # of the plan's data losses and risks
-    # The author of a request made in chat must confirm it. `may_start` ensured that `by` is that author.
+    # The author of a request made in chat must confirm it. `may_start_without_approvers` ensured that `by` is that author.
     if approval_request.needs_confirmation:
         approval_request = confirm_request(approval_request, by=by)
     if approval_request.via_assistant:  # the database requires a record of who started an AI assistant's proposal

@@ -138,7 +138,7 @@ def _select_notices(incident: Incident) -> dict[Notice, list[PastRecipient]]:
 
 def _list_outdated_recipients(incident: Incident) -> list[PastRecipient]:
     """Return those who were told that the open incident affects them although it does not, or the reverse."""
-    unrecovered = [row.environment for row in scope.list_affected(incident) if row.recovered_at is None]
+    unrecovered = [row.environment for row in scope.list_affected_environments(incident) if row.recovered_at is None]
     unrecovered_service_ids = {environment.service_id for environment in unrecovered}
     routes = list_eligible_routes(incident, Visibility.PUBLIC)  # the notification rules that match the incident now
     ever_affected_destinations = get_destinations(routes)

@@ -151,7 +151,7 @@ def _is_automatic(run: Rollback) -> bool:
 
 def describe_effectiveness(run: Rollback) -> list[str]:
     """State whether a rollback helped. The assessment needs at least three minutes of measurements."""
-    if result := effectiveness.find_result(run):
+    if result := effectiveness.find_effectiveness_event(run):
         return [result.text]
     if effectiveness.get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]

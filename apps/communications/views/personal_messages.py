@@ -89,7 +89,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
 def register_device(request: Request) -> HttpResponse:
     browser_name = describe_user_agent(request.headers.get("User-Agent", ""))
     push_subscription = clean_or_raise(PushSubscriptionForm(request.POST))
-    device = devices.register(request.person, name=browser_name, **push_subscription)
+    device = devices.register_device(request.person, name=browser_name, **push_subscription)
     messages.success(request, f"Push notifications enabled on {device.name}. Send a test notification to verify.")
     return redirect("communications:notification_settings")
 
@@ -97,7 +97,7 @@ def register_device(request: Request) -> HttpResponse:
 @require_POST
 def remove_device(request: Request, pk: UUID) -> HttpResponse:
     device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
-    devices.deactivate(device, by=request.person)
+    devices.deactivate_device(device, by=request.person)
     messages.info(request, f"Push notifications disabled on {device.name}.")
     return redirect("communications:notification_settings")
 
@@ -135,7 +135,7 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
     }
     context = {
         "form": form or NotificationSettingsForm(initial=initial),
-        "devices": devices.list_active(person),
+        "devices": devices.list_active_devices(person),
         "application_server_key": devices.get_application_server_key(),
         **reachability.get_person_context(person, viewer=person),
     }

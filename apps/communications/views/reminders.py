@@ -22,7 +22,7 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     """Remind the approvers who have not voted. The form may limit this to one required vote, by its position."""
     approval_request = get_approval_request(request, pk)
     vote_position = ReminderForm(request.POST).get_position()
-    role_names = reminders.remind(approval_request, by=request.person, slot_position=vote_position)
+    role_names = reminders.remind_approvers(approval_request, by=request.person, slot_position=vote_position)
     if channels := describe_reminder_channels(approval_request, vote_position):
         messages.info(request, f"Sending a reminder to {role_names}: {'; '.join(channels)}.")
     else:

@@ -28,7 +28,7 @@ UNMATCHED_ALERT = Alert(
 def connect_alert_source(environments: Iterable[Environment], administrator: Person) -> Connection:
     """Create an Alertmanager connection with one alert rule for each environment."""
     organisation = administrator.organisation
-    source = connections.connect(
+    source = connections.add_connection(
         organisation,
         by=administrator,
         name=f"Alertmanager of {organisation.name}",

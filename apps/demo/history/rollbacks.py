@@ -107,7 +107,9 @@ def _prepare(
     revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
     assert revision is not None
     with backdated(timestamp):
-        target = proposing.select_target(scope.focus_on(incident, environment), revision, None)  # the default release
+        target = proposing.select_target(
+            scope.focus_on_environment(incident, environment), revision, None
+        )  # the default release
         return proposing.prepare(
             incident,
             by=people["on-call-engineer"],

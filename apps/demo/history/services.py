@@ -40,7 +40,7 @@ def create_production(
     # The "join" action creates an account on a simulator, and returns the account's resources under "objects".
     vercel_account = simulators.run_action("vercel", "join", **params)
     site = simulators.run_action("site", "join", **params)["objects"]
-    hosting = connections.connect(
+    hosting = connections.add_connection(
         main_environment.organisation,
         by=SYSTEM,
         name=f"Vercel ({spec.name})" if region == MAIN_REGION else f"Vercel ({spec.name}, {region.upper()})",

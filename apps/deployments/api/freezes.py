@@ -150,7 +150,7 @@ def create_freeze(request: Request, body: NewFreeze) -> Status[FreezeResponse]:
     """Freezing `rollbacks` is the kill switch. It is in effect by the time the response is returned."""
     rest_api.require_scope(request, rest_api.ADMIN)
     service, environment = resolve_scope(request, body.service, body.environment)
-    freeze = lifecycle.freeze(
+    freeze = lifecycle.start_freeze(
         request.organisation,
         by=rest_api.require_person(request),
         stops=body.stops,
@@ -187,7 +187,7 @@ def cancel_freeze(request: Request, id: str, body: FreezeCancellation) -> Freeze
     """Only its author can cancel a freeze, and only before its first start. Otherwise, request to lift it."""
     rest_api.require_scope(request, rest_api.ADMIN)
     freeze = rest_api.get_or_404(_get_queryset(), request, pk=id)
-    freeze = lifting.cancel(freeze, by=rest_api.require_person(request), reason=body.reason)
+    freeze = lifting.cancel_own_freeze(freeze, by=rest_api.require_person(request), reason=body.reason)
     return FreezeResponse.from_model(freeze, database_now())
 
 

@@ -74,7 +74,7 @@ def request_lift(
     content = {"freeze": str(freeze.pk), "stops": frozen_activity, "scope": freeze.scope, "reason": reason}
     freeze.occurrence_to_lift = occurrence.starts_at if occurrence and freeze.repeat else None
     if freeze.starts_at:  # a scheduled freeze, so tell the approver which part of the schedule is lifted
-        content["extent"] = format_extent(freeze, freeze.occurrence_to_lift)
+        content["extent"] = format_lift_extent(freeze, freeze.occurrence_to_lift)
         scope_label = Truncator(scope_label).chars(MAX_SCOPE_LABEL_LENGTH)
         scope_label += f" ({content['extent']})"
 
@@ -127,7 +127,7 @@ def select_occurrence(
     return occurrence
 
 
-def format_extent(freeze: Freeze, occurrence_start: datetime | None) -> str:
+def format_lift_extent(freeze: Freeze, occurrence_start: datetime | None) -> str:
     """Describe how much of a scheduled freeze a lift removes."""
     if occurrence_start:
         return f"only the occurrence starting {freeze.schedule.format_time(occurrence_start)}"
@@ -137,7 +137,7 @@ def format_extent(freeze: Freeze, occurrence_start: datetime | None) -> str:
 
 
 @transaction.atomic
-def cancel(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
+def cancel_own_freeze(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     """Cancel one's own freeze before its first start, and void its lift request.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already lifted or cancelled.
@@ -156,7 +156,7 @@ def cancel(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     freeze.lifted_by = by
     freeze.save(update_fields=["lifted_at", "lifted_by"])
     for lift_request in lift_requests:  # queried again, in case one was opened between the two locks
-        approval_requests.void(lift_request, by=by, reason="The freeze was cancelled.")
+        approval_requests.void_request(lift_request, by=by, reason="The freeze was cancelled.")
     period = str(freeze.schedule)
     record_event(events.FREEZE_CANCELLED, freeze, by=by, scope=format_scope(freeze), period=period, reason=reason)
     return freeze
@@ -183,7 +183,7 @@ def _apply_lift_request(freeze: Freeze, approval_request: ApprovalRequest, *, by
     _require_active(freeze)
     freeze.lifted_occurrences.append(freeze.occurrence_to_lift)
     freeze.save(update_fields=["lifted_occurrences"])
-    extent = format_extent(freeze, freeze.occurrence_to_lift)
+    extent = format_lift_extent(freeze, freeze.occurrence_to_lift)
     record_event(events.FREEZE_SCHEDULE_LIFTED, freeze, by=by, scope=format_scope(freeze), extent=extent)
 
 
@@ -204,7 +204,7 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
         sync_blocked_connections(freeze.organisation_id)
     scope_label = _format_local_scope(freeze)
     if freeze.starts_at:
-        extent = format_extent(freeze, occurrence_start=None)
+        extent = format_lift_extent(freeze, occurrence_start=None)
         record_event(events.FREEZE_SCHEDULE_LIFTED, freeze, by=by, scope=scope_label, extent=extent)
     else:
         record_event(events.FREEZE_LIFTED, freeze, by=by, stops=freeze.stops.capitalize(), scope=scope_label)
@@ -234,7 +234,7 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
             "This request needs more than one approval. Omit --approver and have the approvers respond in the browser."
         )
     operator = CommandLineOperator(requester=requester, approver=approver)
-    approval_requests.void(approval_request, by=operator, reason="The freeze was lifted from the command line.")
+    approval_requests.void_request(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     _apply_lift_request(freeze, approval_request, by=operator)
     if freeze.group_id:  # a global freeze, which has a row in every organisation
         transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))

@@ -350,7 +350,7 @@ def _set_kind_and_void_requests(
     description = f"kind changed from {environment.kind} to {kind}"
     environment.kind = kind
     for approval_request in open_requests:
-        approval_requests.void(
+        approval_requests.void_request(
             approval_request, by=by, reason=f"{environment} is now a {kind} environment; submit the request again"
         )
     return description

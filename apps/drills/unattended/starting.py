@@ -70,8 +70,8 @@ def _find_target(schedule: DrillSchedule) -> Deployment | None:
     """Ask the hosting provider what is live now, and return the deployment that the drill should roll back to."""
     if schedule.environment.archived_at:
         return None
-    environment = host_polling.poll_now(schedule.environment)
-    target = candidates.select_default(candidates.list_targets(environment, database_now()))
+    environment = host_polling.poll_host_now(schedule.environment)
+    target = candidates.select_default_target(candidates.list_targets(environment, database_now()))
     return target.deployment if target else None
 
 

@@ -286,7 +286,7 @@ def list_incident_follow_ups(
     """Open follow-ups first, then by due time. `completed_at` is null while a follow-up is open."""
     incident = get_unmerged_or_404(request, id)
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    incident = scope.for_viewer(incident, get_internal_visibility(request.actor))
+    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.actor))
     return rest_api.paginate_list(request, list_follow_ups(incident), render=FollowUpResponse.from_follow_up)
 
 
@@ -310,7 +310,7 @@ def get_timeline(request: Request, id: str, listing: Query[TimelineListing]) -> 
     """
     incident = get_unmerged_or_404(request, id)
     events = streams.get_visible_events(incident.pk, streams.get_audience(request.actor, incident))
-    return entries.paginate_events(request, events, streams.build_item)
+    return entries.paginate_events(request, events, streams.build_timeline_item)
 
 
 @router.get("/incidents/{id}/stream", summary="Stream the incident timeline (server-sent events)")

@@ -142,7 +142,7 @@ class PublicIncidentResponse(ResponseSchema):
             state=IncidentState(incident.state),
             service=incident.service.slug,
             environment=incident.environment.name,
-            environments=[IncidentEnvironment.from_model(row) for row in scope.list_affected(incident)],
+            environments=[IncidentEnvironment.from_model(row) for row in scope.list_affected_environments(incident)],
             component_names=[component.name for component in components],
             components=components,
             started_at=incident.started_at,
@@ -246,5 +246,5 @@ def serialize_summary(request: Request, incident: Incident) -> VisibleIncidentSu
 
 def reload_and_serialize(request: Request, incident: Incident) -> VisibleIncident:
     """Serialize the incident's current state for the caller, after a change."""
-    incident = scope.for_viewer(Incident.objects.with_related().get(pk=incident.pk), get_visibility(request.actor))
+    incident = scope.copy_for_viewer(Incident.objects.with_related().get(pk=incident.pk), get_visibility(request.actor))
     return serialize_incident(request, incident)

@@ -19,7 +19,7 @@ from apps.accounts.permissions.visibility import Visibility, filter_by_visibilit
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.core.hooks import HookList
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact.scope import for_viewer
+from apps.incidents.impact.scope import copy_for_viewer
 from apps.incidents.models.incidents import Incident
 
 
@@ -72,7 +72,7 @@ def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
 
 def list_open_titles(incident: Incident, visibility: Visibility) -> list[str]:
     """Return the titles of the open follow-ups within `visibility`."""
-    return [follow_up.title for follow_up in list_open_follow_ups(for_viewer(incident, visibility))]
+    return [follow_up.title for follow_up in list_open_follow_ups(copy_for_viewer(incident, visibility))]
 
 
 def get_acknowledgements(incident: Incident) -> QuerySet[PendingAcknowledgement]:

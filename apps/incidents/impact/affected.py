@@ -49,7 +49,7 @@ def mark_affected(
     `impacts` sets the impact of components by ID; the others keep theirs. Components of services that `by` cannot see
     are kept. Also allowed after the incident is resolved. Raises `ForbiddenError` or `InvalidInputError`.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     if components is not None:
         _mark_components(incident, components, impacts or {}, by=by)
@@ -70,7 +70,9 @@ def list_component_marks(incident: Incident) -> list[ComponentMark]:
         return []
     components = sorted(impacts, key=lambda component: (component.position, component.name))
     marks = []
-    for service in scope.get_services(incident):  # omits hidden services if the incident was loaded for a viewer
+    for service in scope.get_affected_services(
+        incident
+    ):  # omits hidden services if the incident was loaded for a viewer
         for component in components:
             if component.service_id == service.pk:
                 marks.append(ComponentMark(service, component, impacts[component]))
@@ -87,7 +89,7 @@ def describe_affected(incident: Incident) -> str:
     """Return a public description of what is affected: each service's marked components, or else its name."""
     marks = list_component_marks(incident)
     descriptions = []
-    for service in scope.get_services(incident):
+    for service in scope.get_affected_services(incident):
         component_names = ", ".join(mark.component.name for mark in marks if mark.service == service)
         descriptions.append(component_names or service.name)
     return ", ".join(descriptions)
@@ -102,8 +104,8 @@ def _mark_components(
     incident: Incident, components: Sequence[ServiceComponent], impacts: Mapping[UUID, str], *, by: Actor
 ) -> None:
     """Replace the incident's affected components and their impacts, in the services that `by` can see."""
-    incident_as_seen_by_actor = scope.for_viewer(incident, get_visibility(by))
-    services = scope.get_services(incident_as_seen_by_actor)
+    incident_as_seen_by_actor = scope.copy_for_viewer(incident, get_visibility(by))
+    services = scope.get_affected_services(incident_as_seen_by_actor)
     service_ids = {service.pk for service in services}
     if any(component.service_id not in service_ids for component in components):
         raise InvalidInputError(

@@ -55,7 +55,7 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     statuses: dict[UUID, list[EnvironmentStatus]] = {}
     for incident in incidents:
         statuses[incident.pk] = []
-        for affected in scope.list_affected(incident):
+        for affected in scope.list_affected_environments(incident):
             if incident in spanning_incidents:
                 is_recovering = affected.environment_id in mitigated_ids[incident.pk]
             else:
@@ -135,7 +135,7 @@ def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility 
 
 def describe_breaches(incident: Incident, visibility: Visibility) -> str:
     """Return the thresholds that any affected environment breaches, or "" if none does or nothing is measured."""
-    health = combine_health(list_health(scope.for_viewer(incident, FULL_VISIBILITY)), visibility)
+    health = combine_health(list_health(scope.copy_for_viewer(incident, FULL_VISIBILITY)), visibility)
     return health.text if health.breaches else ""
 
 

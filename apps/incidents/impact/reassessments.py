@@ -74,7 +74,7 @@ def confirm(incident: Incident, *, by: Person) -> None:
 
     Anyone may hold a service token, so its change becomes that of the first user to confirm it and needs a second.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if not may(by, APPROVE, incident):
         may_lead(by, incident).raise_if_denied()
     assessments = list(incident.retained_assessments.in_force().select_related("environment"))

@@ -53,7 +53,7 @@ class Recovery:
 
 def get_recovery(incident: Incident) -> Recovery:
     """Return the recovery of all environments that the viewer can see. Prefetch `affected_environments` in a list."""
-    times = [_get_outage_end(row) for row in scope.list_affected(incident)]
+    times = [_get_outage_end(row) for row in scope.list_affected_environments(incident)]
     recovered_at = max(incident.started_at, *filter(None, times)) if all(times) else None
     return Recovery(incident.started_at, incident.rto, recovered_at)
 
@@ -92,17 +92,17 @@ def _record_health_changes(incidents: Sequence[Incident]) -> None:
     environments = {environment for incident in incidents for environment in scope.get_environments(incident)}
     healths = get_health_by_environment(environments)
     for incident in incidents:
-        if any(_observe(row, healths[row.environment_id]) for row in scope.list_affected(incident)):
+        if any(_observe(row, healths[row.environment_id]) for row in scope.list_affected_environments(incident)):
             record_health(incident)
 
 
 @transaction.atomic
 def record_health(incident: Incident) -> Incident:
     """Lock and return the incident, after storing and logging any recovery or relapse that its health now shows."""
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.merged_into_id:
         return incident
-    rows = scope.list_affected(incident)
+    rows = scope.list_affected_environments(incident)
     healths = get_health_by_environment([row.environment for row in rows])
     for row in rows:
         if observation := _observe(row, healths[row.environment_id]):
@@ -171,7 +171,7 @@ def withdraw(incident: Incident, environment_id: UUID, *, is_breached: bool = Fa
 
 def withdraw_inferred(incident: Incident) -> None:
     """Stop counting the runs so far as evidence of a recovery. The incident must be locked."""
-    for row in scope.list_affected(incident):
+    for row in scope.list_affected_environments(incident):
         stored = observations.load(incident, row.environment_id)
         is_measured = stored.is_breached or (stored.recovered_at and not stored.is_inferred)
         if not is_measured and not row.recovered_at:
@@ -180,9 +180,9 @@ def withdraw_inferred(incident: Incident) -> None:
 
 def withdraw_on_reopening(incident: Incident) -> None:
     """Withdraw each recovery, except users' marks while they leave at least one environment affected."""
-    if all(row.recovered_at for row in scope.list_affected(incident)):
+    if all(row.recovered_at for row in scope.list_affected_environments(incident)):
         incident.affected_environments.update(recovered_at=None)
-    for row in scope.list_affected(incident):
+    for row in scope.list_affected_environments(incident):
         if not row.recovered_at:
             withdraw(incident, row.environment_id)
 

@@ -30,7 +30,7 @@ MAX_ENVIRONMENTS = 100
 MAX_NAMED_ENVIRONMENTS = 10
 
 
-def list_affected(incident: Incident) -> list[AffectedEnvironment]:
+def list_affected_environments(incident: Incident) -> list[AffectedEnvironment]:
     """Return the incident's primary environment, then the other affected ones that its viewer can see, by name.
 
     Prefetch `affected_environments` to avoid queries.
@@ -55,7 +55,7 @@ def get_environment_ids(incident: Incident) -> list[UUID]:
     return [incident.environment_id, *(row.environment_id for row in incident.additional_environments)]
 
 
-def get_services(incident: Incident) -> list[Service]:
+def get_affected_services(incident: Incident) -> list[Service]:
     """Return the affected services, primary first."""
     additional = (row.environment.service for row in incident.additional_environments)
     return list(dict.fromkeys([incident.service, *additional]))
@@ -99,7 +99,7 @@ def require_full_view(incident: Incident) -> None:
     """
     if incident.viewer_visibility.unrestricted:
         return
-    all_environment_ids = get_environment_ids(for_viewer(incident, FULL_VISIBILITY))
+    all_environment_ids = get_environment_ids(copy_for_viewer(incident, FULL_VISIBILITY))
     has_hidden_environments = len(all_environment_ids) > len(get_environment_ids(incident))
     hidden_runs = incident.rollbacks.exclude(pk__in=get_runs(incident).values("pk"))
     if has_hidden_environments or hidden_runs.exists():
@@ -108,14 +108,14 @@ def require_full_view(incident: Incident) -> None:
         )
 
 
-def for_viewer(incident: Incident, visibility: Visibility) -> Incident:
+def copy_for_viewer(incident: Incident, visibility: Visibility) -> Incident:
     """Return a copy of the incident that shows only the environments and runs within `visibility`."""
     restricted = copy(incident)
     restricted.visibility_key = visibility.key
     return restricted
 
 
-def focus_on(incident: Incident, environment: Environment) -> Incident:
+def focus_on_environment(incident: Incident, environment: Environment) -> Incident:
     """Return an in-memory copy of a multi-environment incident, with `environment` as its primary environment.
 
     This is for code that reads only `incident.environment`, such as charts and rollback planning. Do not save the copy,
@@ -141,7 +141,7 @@ def add_environments(
     Idempotent: environments that are already affected are left unchanged and need no permission. Raises
     `ForbiddenError` unless `by` may lead the incident and declare in each new environment, or `InvalidInputError`.
     """
-    current = lock(incident)
+    current = lock_incident(incident)
     affected_ids = set(get_environment_ids(current))
     added = [environment for environment in dict.fromkeys(environments) if environment.pk not in affected_ids]
     if not added:
@@ -165,7 +165,7 @@ def add_environments(
         )
         if current.resolved_at:  # a correction after the fact, so it shares the primary environment's history
             impact_history.copy_environment(current, current.environment_id, environment.pk, impact)
-            observations.copy_environment(current, list_affected(current)[0], environment.pk)
+            observations.copy_environment(current, list_affected_environments(current)[0], environment.pk)
         record_event(
             events.ENVIRONMENT_ADDED, environment, by=by, incident=current, environment=str(environment), impact=impact
         )
@@ -193,6 +193,6 @@ def clean_impact(impact: str) -> str:
     return impact
 
 
-def lock(incident: Incident) -> Incident:
+def lock_incident(incident: Incident) -> Incident:
     """Lock the incident's row until the transaction ends and return a fresh instance."""
     return Incident.objects.select_for_update(no_key=True).get(pk=incident.pk, organisation_id=incident.organisation_id)

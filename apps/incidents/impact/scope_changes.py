@@ -48,15 +48,15 @@ def set_impacts(incident: Incident, changes: Sequence[ImpactChange], *, by: Acto
     incident = _lock_for_change(incident, by)
     environments = [change.environment for change in changes]
     if replace:
-        visible_incident = scope.for_viewer(incident, get_visibility(by))
+        visible_incident = scope.copy_for_viewer(incident, get_visibility(by))
         _primary, *additional_environments = scope.get_environments(visible_incident)
         for environment in additional_environments:
             if environment not in environments:
                 remove_environment(incident, environment, by=by)
     impacts = {change.environment.pk: change.impact or "" for change in changes}  # "" follows the severity
     scope.add_environments(incident, environments, by=by, impacts=impacts)  # skips those already affected
-    incident = scope.lock(incident)  # already locked; this reloads the impact history that adding has changed
-    rows = {row.environment_id: row for row in scope.list_affected(incident)}
+    incident = scope.lock_incident(incident)  # already locked; this reloads the impact history that adding has changed
+    rows = {row.environment_id: row for row in scope.list_affected_environments(incident)}
     for change in changes:
         _apply_change(rows[change.environment.pk], change, by=by)
     link_local_rollbacks(incident, environments)  # adds rollbacks run outside the portal to the timeline
@@ -134,7 +134,7 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
     if environment.pk == incident.environment_id:
         return incident
     scope.require_can_affect(incident, environment, by=by)
-    old_primary_row, *additional_rows = scope.list_affected(incident)
+    old_primary_row, *additional_rows = scope.list_affected_environments(incident)
     previous_environment = old_primary_row.environment
     was_already_affected = any(row.environment_id == environment.pk for row in additional_rows)
     incident.environment = environment
@@ -178,7 +178,7 @@ def _get_unfinished_runs(incident: Incident, environment: Environment) -> QueryS
 
 
 def _lock_for_change(incident: Incident, by: Actor) -> Incident:
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     raise_if_merged(incident, by)
     return incident
@@ -193,7 +193,7 @@ def _drop_environment(incident: Incident, environment: Environment, *, by: Actor
     incident.affected_environments.filter(environment=environment).delete()
     impact_history.remove_environment(incident, environment.pk)
     component_marks = incident.affected.exclude(component=None)
-    component_marks.exclude(component__service__in=scope.get_services(incident)).delete()
+    component_marks.exclude(component__service__in=scope.get_affected_services(incident)).delete()
     if incident.suspect and incident.suspect.environment_id == environment.pk:
         incident.suspect = None
         incident.save(update_fields=["suspect"])
@@ -203,8 +203,10 @@ def _drop_environment(incident: Incident, environment: Environment, *, by: Actor
 @transaction.atomic
 def mark_affected_again(incident: Incident, environment: Environment, *, by: Actor, is_alert: bool = False) -> None:
     """Withdraw the environment's recovery. After an alert, an observed one returns once no alert is firing."""
-    incident = scope.lock(incident)
-    row = next((row for row in scope.list_affected(incident) if row.environment_id == environment.pk), None)
+    incident = scope.lock_incident(incident)
+    row = next(
+        (row for row in scope.list_affected_environments(incident) if row.environment_id == environment.pk), None
+    )
     if row and row.recovered_at:
         set_impacts(incident, [ImpactChange(environment, recovered=False)], by=by)
     elif row and observations.get_recovery_time(row) and not incident.resolved_at:

@@ -48,7 +48,7 @@ def correct(incident: Incident, *, by: Actor, impact_started_at: datetime | None
     Idempotent, and sends no email. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` for an end time
     on an open incident.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     _correct_fields(incident, fields, by)
     if impact_started_at:

@@ -154,7 +154,7 @@ def list_merge_suggestions(incident: Incident, viewer: Principal) -> list[Incide
     if incident.resolved_at:
         return []
     visibility = get_internal_visibility(viewer)
-    environment_ids = scope.get_environment_ids(scope.for_viewer(incident, visibility))
+    environment_ids = scope.get_environment_ids(scope.copy_for_viewer(incident, visibility))
     others = Incident.objects.visible_to(viewer).active().affecting_any(environment_ids).exclude(pk=incident.pk)
     suspect = incident.visible_suspect
     has_failed_verification = suspect is not None and suspect.has_failed_verification
@@ -170,8 +170,8 @@ def preview_merge(duplicate: Incident, survivor: Incident, *, by: Principal) -> 
     _validate(duplicate, survivor, by=by)
 
     # Include environments that are hidden from the user, because the merge would move those too.
-    survivor_environment_ids = scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY))
-    duplicate_rows = scope.list_affected(scope.for_viewer(duplicate, FULL_VISIBILITY))
+    survivor_environment_ids = scope.get_environment_ids(scope.copy_for_viewer(survivor, FULL_VISIBILITY))
+    duplicate_rows = scope.list_affected_environments(scope.copy_for_viewer(duplicate, FULL_VISIBILITY))
     added_rows = [row for row in duplicate_rows if row.environment_id not in survivor_environment_ids]
     may_add_all = all(can_see(by, row.environment) and may_declare(by, row.environment) for row in added_rows)
     if not may_add_all:  # this error does not name the environment, which may be hidden
@@ -221,13 +221,13 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         events.DUPLICATE_ADDED, survivor, by=by, incident=survivor, duplicate=duplicate.reference, because=reason_suffix
     )
     _update_survivor(preview, by=by)
-    if duplicate.impacts - scope.lock(survivor).impacts:  # reloaded, with the merged values
+    if duplicate.impacts - scope.lock_incident(survivor).impacts:  # reloaded, with the merged values
         retain_assessment(duplicate, by=by)
     duplicate.retained_assessments.update(incident=survivor)
     for handler in _handlers:  # registered by other apps to move their rows to the survivor
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):
-        approval_requests.void(
+        approval_requests.void_request(
             approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}"
         )
 
@@ -247,7 +247,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
         survivor=survivor.reference,
         withdrawn_duplicates=numbers_with_ruled_out_cause,
     )
-    return scope.lock(survivor)  # already locked; this reloads it with the merged values
+    return scope.lock_incident(survivor)  # already locked; this reloads it with the merged values
 
 
 def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None:
@@ -329,8 +329,8 @@ def _is_mitigated_by(survivor: Incident, duplicate: Incident) -> bool:
     """
     if duplicate.state not in (IncidentState.MONITORING, IncidentState.RESOLVED):
         return False
-    survivor_ids = set(scope.get_environment_ids(scope.for_viewer(survivor, FULL_VISIBILITY)))
-    duplicate_ids = set(scope.get_environment_ids(scope.for_viewer(duplicate, FULL_VISIBILITY)))
+    survivor_ids = set(scope.get_environment_ids(scope.copy_for_viewer(survivor, FULL_VISIBILITY)))
+    duplicate_ids = set(scope.get_environment_ids(scope.copy_for_viewer(duplicate, FULL_VISIBILITY)))
     if not survivor_ids <= duplicate_ids:
         return False
     mitigation = duplicate.events.filter(kind=events.MONITORING_STARTED.name).order_by("-seq").first()
@@ -401,10 +401,10 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
     """
     scope.add_environments(preview.survivor, [row.environment for row in preview.environments], by=by)
     duplicate = preview.duplicate
-    survivor = scope.lock(preview.survivor)  # reloaded, with its new severity
+    survivor = scope.lock_incident(preview.survivor)  # reloaded, with its new severity
     added_environment_ids = {row.environment_id for row in preview.environments}
-    survivor_rows_by_environment = {row.environment_id: row for row in scope.list_affected(survivor)}
-    for duplicate_row in scope.list_affected(duplicate):
+    survivor_rows_by_environment = {row.environment_id: row for row in scope.list_affected_environments(survivor)}
+    for duplicate_row in scope.list_affected_environments(duplicate):
         survivor_row = survivor_rows_by_environment[duplicate_row.environment_id]
         impact = duplicate_row.effective_impact
         recovered_at = duplicate_row.recovered_at or duplicate.resolved_at

@@ -150,7 +150,7 @@ def assign_command(incident: Incident, *, by: Principal, commander: Person) -> I
 
     Raises `ForbiddenError`, or `InvalidInputError` if `commander` may not lead it.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     if not (commander.active and may_lead(commander, incident)):
         raise InvalidInputError(
@@ -173,7 +173,7 @@ def change_severity(
 
     Raises `InvalidInputError` for an unknown severity.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     old_severity = incident.severity
     new_severity = terms.parse_severity(incident.organisation_id, severity)
@@ -205,7 +205,7 @@ def change_severity(
     incident.severity = new_severity
     incident.save(update_fields=["severity"])
     if incident.resolved_at:  # apply it retroactively, except to environments whose impact was set explicitly
-        environment_ids = [row.environment_id for row in scope.list_affected(incident) if not row.impact]
+        environment_ids = [row.environment_id for row in scope.list_affected_environments(incident) if not row.impact]
         impact_history.correct_impact(incident, environment_ids)
     record_event(
         events.SEVERITY_CHANGED, incident, details, by=by, incident=incident, before=old_severity, after=new_severity
@@ -239,7 +239,7 @@ def identify(
 
     Pass `suspect` to blame a release, or `no_release=True` to record that none caused it, clearing earlier suspects.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     if suspect and suspect.environment_id not in scope.get_environment_ids(incident):
         raise InvalidInputError("This release was never deployed to an affected environment.", field="suspect")
@@ -268,7 +268,7 @@ def identify(
 @transaction.atomic
 def start_recovery(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to ROLLING_BACK. Called in the transaction that starts the rollback. Idempotent."""
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.state != IncidentState.ROLLING_BACK:
         transition(incident, IncidentState.ROLLING_BACK)
         incident.save(update_fields=["state"])
@@ -279,7 +279,7 @@ def start_recovery(incident: Incident, *, by: Person | System = SYSTEM) -> Incid
 @transaction.atomic
 def halt_recovery(incident: Incident, *, reason: str, by: Person | System = SYSTEM) -> Incident:
     """Move the incident back to IDENTIFIED after its rollback failed or was cancelled."""
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.state == IncidentState.ROLLING_BACK:
         transition(incident, IncidentState.IDENTIFIED)
         incident.save(update_fields=["state"])
@@ -290,7 +290,7 @@ def halt_recovery(incident: Incident, *, reason: str, by: Person | System = SYST
 @transaction.atomic
 def start_monitoring(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to MONITORING after its rollback succeeded."""
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.state == IncidentState.ROLLING_BACK:
         transition(incident, IncidentState.MONITORING)
         incident.save(update_fields=["state"])
@@ -301,7 +301,7 @@ def start_monitoring(incident: Incident, *, by: Person | System = SYSTEM) -> Inc
 @transaction.atomic
 def monitor_fix(incident: Incident, *, by: Person | System = SYSTEM) -> Incident:
     """Move the incident to MONITORING after a roll-forward succeeded, unless a rollback has already moved it on."""
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.state not in {IncidentState.INVESTIGATING, IncidentState.IDENTIFIED}:
         return incident
     transition(incident, IncidentState.ROLLING_BACK)  # the only state from which it can reach MONITORING
@@ -367,7 +367,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
 
     Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError`.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
     if incident.state != IncidentState.RESOLVED:
@@ -392,7 +392,7 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
 
     Idempotent. Raises `ForbiddenError`, or `ApplicationError` listing the open follow-ups.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     if incident.closed_at:
         return incident
@@ -471,7 +471,7 @@ def _record_suspect_event(kind: EventKind, incident: Incident, suspect: Deployme
 
 
 def _lock_active(incident: Incident) -> Incident:
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     if incident.state == IncidentState.RESOLVED:
         raise ApplicationError("This incident is already resolved. Nothing was changed.", state=incident.state)
     return incident

@@ -295,7 +295,7 @@ class AffectedEnvironment(OrganisationRow):
     """An environment that an incident affects, with its impact. A blank impact follows the incident's severity.
 
     The primary environment is always affected, but has a row only once its impact or recovery was set. Read the rows
-    through `scope.list_affected`, which fills that gap.
+    through `scope.list_affected_environments`, which fills that gap.
     """
 
     incident = TenantForeignKey(Incident, related_name="affected_environments", on_delete=models.CASCADE)

@@ -58,6 +58,6 @@ def _get_other_incidents_by_service(
     incidents_by_service: dict[UUID | None, list[Incident]] = defaultdict(list)
     active_incidents = Incident.objects.visible_to(person).active().exclude(pk=incident.pk).order_by("severity")
     for other_incident in active_incidents.affecting_service(get_visibility(person), pk__in=service_ids).with_related():
-        for service in scope.get_services(other_incident):
+        for service in scope.get_affected_services(other_incident):
             incidents_by_service[service.pk].append(other_incident)
     return incidents_by_service

@@ -53,7 +53,7 @@ def add_note(
     `occurred_at` positions it on the timeline. Either all files are stored or none. Raises `ForbiddenError` or
     `InvalidInputError`.
     """
-    incident = scope.lock(incident)
+    incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     if not text.strip():
         raise InvalidInputError("Enter a note.", field="text")

@@ -146,7 +146,7 @@ def page_stream(
     return stream.build_fragment_stream(topic, allowed=is_still_allowed)
 
 
-def poll(
+def poll_incident(
     request: Request, topic_name: str, subject: OrganisationRow, *, visibility: ScopeVisibility | None = None
 ) -> HttpResponse:
     """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
@@ -169,7 +169,7 @@ def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
     return stream.build_fragment_stream(topic, allowed=_build_recheck(request.person, has_same_visibility))
 
 
-def overview_poll(request: Request, topic_name: str) -> HttpResponse:
+def poll_overview(request: Request, topic_name: str) -> HttpResponse:
     """Return what the overview stream would send now. Raises `ForbiddenError`."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     return stream.build_fragment_response(topic_name, request.organisation.pk, get_internal_audience(request.person))
@@ -238,7 +238,7 @@ def is_public_event(event: Event, key: str) -> bool:
     return is_incident_event(event, key) and event.visibility == PUBLIC
 
 
-def build_item(event: Event) -> TimelineEventResponse:
+def build_timeline_item(event: Event) -> TimelineEventResponse:
     """Return an event as a timeline item for members of the organisation."""
     item = TimelineEventResponse.from_model(apply_corrections(event))
     item.merged_from = getattr(event, "merged_from", None)
@@ -249,7 +249,7 @@ def build_item(event: Event) -> TimelineEventResponse:
 @stream.event_feed(ITEM_TOPICS[EXTERNAL], concerns=is_stakeholder_event)
 def serialize_event(event: Event) -> str:
     """Serialize an event as JSON for members of the organisation."""
-    return stream.as_json(build_item(event).model_dump(mode="json"))
+    return stream.as_json(build_timeline_item(event).model_dump(mode="json"))
 
 
 @stream.event_feed(SHARED_ITEM_TOPIC, concerns=is_stakeholder_event)

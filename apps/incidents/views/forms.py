@@ -239,7 +239,7 @@ class AffectedForm(forms.Form):
         client_ids = [row.client_id for row in affected_rows if row.client_id]
         super().__init__(data, initial={"parts": component_ids, "clients": client_ids}, auto_id=auto_id)
 
-        services = scope.get_services(incident)
+        services = scope.get_affected_services(incident)
         if len(services) > 1:  # show which service each component belongs to
             field = self.fields["parts"]
             assert isinstance(field, forms.ModelMultipleChoiceField)

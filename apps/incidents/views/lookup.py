@@ -37,7 +37,7 @@ def get_internal_incident(request: Request, pk: UUID, *, allow_merged: bool = Fa
     """Return the incident, requiring internal access to it. Raises `NotFoundError` or `ForbiddenError`."""
     incident = get_incident_or_404(request, pk, allow_merged=allow_merged)
     may(request.person, SEE_INTERNAL, incident).raise_if_denied()
-    return scope.for_viewer(incident, get_internal_visibility(request.person))
+    return scope.copy_for_viewer(incident, get_internal_visibility(request.person))
 
 
 def render_incident_page(

@@ -94,7 +94,7 @@ def _iter_files(selection: Selection) -> Iterator[BundleFile]:
     yield BundleFile("changes.json", [to_json_bytes(change_responses)])
     for change in changes:
         yield from iter_rollback_files(change.rollback)
-    audit_log_lines = export.iter_lines(selection.organisation, *selection.bounds)
+    audit_log_lines = export.iter_export_lines(selection.organisation, *selection.bounds)
     yield BundleFile("record.jsonl", (line.encode() for line in audit_log_lines))
     access_reviews = list(_iter_access_reviews(selection))
     yield BundleFile("access-reviews.json", [to_json_bytes(access_reviews)])

@@ -26,7 +26,7 @@ INVALID_SUBSCRIPTION_MESSAGE = (
 )
 
 
-def list_active(person: Person) -> list[Device]:
+def list_active_devices(person: Person) -> list[Device]:
     return list(Device.objects.filter(person=person, ended_at=None))
 
 
@@ -36,7 +36,7 @@ def get_application_server_key() -> str:
 
 
 @transaction.atomic
-def register(person: Person, *, endpoint: str, public_key: str, secret: str, name: str) -> Device:
+def register_device(person: Person, *, endpoint: str, public_key: str, secret: str, name: str) -> Device:
     """Register a browser for the person's notifications, replacing any other user of it in the organisation.
 
     Registering it again updates its keys. Raises InvalidInputError, or ApplicationError at the device limit.
@@ -52,7 +52,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
         existing.secret = secret
         existing.save(update_fields=["public_key", "secret"])
         return existing
-    if len(list_active(person)) >= MAX_DEVICES:
+    if len(list_active_devices(person)) >= MAX_DEVICES:
         raise ApplicationError(
             f"You have reached the limit of {MAX_DEVICES} devices. Nothing was changed. Remove a device and try again."
         )
@@ -69,7 +69,7 @@ def register(person: Person, *, endpoint: str, public_key: str, secret: str, nam
 
 
 @transaction.atomic
-def deactivate(device: Device, *, by: Person | System, reason: str = "") -> None:
+def deactivate_device(device: Device, *, by: Person | System, reason: str = "") -> None:
     """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
     if device.ended_at is None:

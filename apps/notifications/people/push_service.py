@@ -69,7 +69,7 @@ def _handle_response(response: http_client.Response, device: Device) -> Outcome:
     if response.ok:
         return Outcome(OutcomeKind.SUCCEEDED, f"Accepted by {response.name}.", response.status)
     if response.status in (404, 410):
-        devices.deactivate(device, by=SYSTEM, reason="the browser's push subscription is no longer valid.")
+        devices.deactivate_device(device, by=SYSTEM, reason="the browser's push subscription is no longer valid.")
         return Outcome(OutcomeKind.REJECTED, DEVICE_GONE_MESSAGE.format(device=device.name), response.status)
 
     error_text = response.body.decode("utf-8", "replace")[:MAX_ERROR_LENGTH].strip()

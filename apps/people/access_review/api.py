@@ -107,7 +107,7 @@ def list_access_confirmations(
 def set_two_factor_policy(request: Request, body: TwoFactorPolicyChange) -> TwoFactorPolicyResponse:
     """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    organisation = mfa_policy.set_required(request.organisation, body.required, by=rest_api.require_person(request))
+    organisation = mfa_policy.set_mfa_required(request.organisation, body.required, by=rest_api.require_person(request))
     required_since = organisation.mfa_required_since
     return TwoFactorPolicyResponse(
         required=required_since is not None,

@@ -62,7 +62,7 @@ def set_mfa_requirement(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("people:access_review"))
     required = clean_or_raise(MfaRequirementForm(request.POST))["mfa_required"]
-    organisation = mfa_policy.set_required(request.organisation, required, by=request.person)
+    organisation = mfa_policy.set_mfa_required(request.organisation, required, by=request.person)
     if required:
         messages.success(request, "Two-factor authentication is now required.")
     elif organisation.mfa_required_since is None:  # otherwise the change is waiting for approval

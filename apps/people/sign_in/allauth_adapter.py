@@ -81,7 +81,7 @@ class AccountAdapter(DefaultAccountAdapter):
             membership.accept_sole_invitation(user)
         request = context.request
         current_session_key = request.session.session_key if request.user == user else None
-        sessions.revoke(user, except_key=current_session_key)
+        sessions.revoke_sessions(user, except_key=current_session_key)
         with unrestricted():  # bypass row-level security to reach all of the user's organisations
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())

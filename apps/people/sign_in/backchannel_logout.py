@@ -54,7 +54,7 @@ def handle_logout_token(request: HttpRequest, token: str) -> int:
 
     Raises InvalidTokenError or OAuth2Error. API tokens stay valid, because signing out does not end membership.
     """
-    sso_config = single_sign_on.get_config()
+    sso_config = single_sign_on.get_sso_config()
     adapter = single_sign_on.OidcAdapter(request)
     claims = id_tokens.verify_logout_token(
         token, keys=adapter.fetch_signing_keys(), issuer=sso_config.issuer, client_id=sso_config.client_id
@@ -84,9 +84,9 @@ def _revoke_sessions(uid: str, sso_session_id: str) -> int:
     if account is None:
         return 0
     session_keys = _find_session_keys(account.user, sso_session_id) if sso_session_id else None
-    revoked_count = sessions.revoke(account.user, only_keys=session_keys)
+    revoked_count = sessions.revoke_sessions(account.user, only_keys=session_keys)
     if revoked_count:
-        sessions.record_account_event(SIGNED_OUT_BY_SSO, account.user, service=single_sign_on.get_config().name)
+        sessions.record_account_event(SIGNED_OUT_BY_SSO, account.user, service=single_sign_on.get_sso_config().name)
     return revoked_count
 
 

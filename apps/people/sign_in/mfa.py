@@ -147,7 +147,7 @@ def reset_factors(person: Person, *, by: Person | System) -> None:
             "They must use a recovery code."
         )
     Authenticator.objects.filter(user=person.user).delete()
-    sessions.revoke(person.user)
+    sessions.revoke_sessions(person.user)
     record_event(MFA_RESET, person, by=by, name=person.name)
 
 

@@ -40,7 +40,7 @@ MAX_PASSKEY_NAME_LENGTH = 80
 @require_GET
 def mfa_required(request: Request) -> HttpResponse:
     """Explain that the organisation requires MFA, and offer to set it up."""
-    if mfa_policy.may_proceed(request.person):
+    if mfa_policy.may_proceed_under_mfa_policy(request.person):
         return redirect(request.session.get(NEXT_URL_SESSION_KEY, "incidents:home"))
     return render(request, "mfa/setup_required.html")
 

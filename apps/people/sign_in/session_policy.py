@@ -42,7 +42,7 @@ class SessionPolicyMiddleware(MiddlewareMixin):
         is_public_view = not getattr(view, "login_required", True)
         if is_public_view or route.view_name in EXEMPT_VIEWS:
             return None
-        if mfa_policy.may_proceed(person):
+        if mfa_policy.may_proceed_under_mfa_policy(person):
             return None
         if request.headers.get("HX-Request") == "true":
             return HttpResponse(status=204, headers={"HX-Redirect": reverse(MFA_REQUIRED_VIEW)})
@@ -53,5 +53,5 @@ class SessionPolicyMiddleware(MiddlewareMixin):
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         """Update the session's expiry. API requests have no session."""
         if not is_api_path(request.path) and hasattr(request, "user") and request.user.is_authenticated:
-            sessions.update_expiry(request)
+            sessions.update_session_expiry(request)
         return response

@@ -54,7 +54,7 @@ def is_configured() -> bool:
     return settings.SINGLE_SIGN_ON is not None
 
 
-def get_config() -> Any:
+def get_sso_config() -> Any:
     """Return the SSO settings: issuer, client, name and groups claim. Raises SocialApp.DoesNotExist if unset."""
     if settings.SINGLE_SIGN_ON is None:
         raise SocialApp.DoesNotExist("Single sign-on is not configured.")
@@ -84,7 +84,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
     def openid_config(self) -> dict[str, object]:
         """The provider's discovery document. Raises OAuth2Error if its issuer does not match."""
         discovery_document = super().openid_config
-        if discovery_document.get("issuer") != get_config().issuer:
+        if discovery_document.get("issuer") != get_sso_config().issuer:
             raise OAuth2Error("The issuer in the identity provider's discovery document does not match OIDC_ISSUER.")
         return discovery_document
 
@@ -101,7 +101,7 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
             claims = id_tokens.verify_id_token(
                 str(token_response.get("id_token", "")),
                 keys=self.fetch_signing_keys(),
-                issuer=get_config().issuer,
+                issuer=get_sso_config().issuer,
                 client_id=app.client_id,
                 nonce=self.login_state.get("nonce", ""),
             )
@@ -124,7 +124,10 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
 
     def _complete_claims(self, claims: oidc_claims.Claims, token: SocialToken) -> oidc_claims.Claims:
         """Fetch missing claims from the userinfo endpoint, which must return the same subject."""
-        if oidc_claims.is_complete(claims, get_config().groups_claim) or "userinfo_endpoint" not in self.openid_config:
+        if (
+            oidc_claims.is_complete(claims, get_sso_config().groups_claim)
+            or "userinfo_endpoint" not in self.openid_config
+        ):
             return claims
         userinfo = self._fetch_user_info(token.token)
         if userinfo.get("sub") != claims["sub"]:
@@ -249,7 +252,7 @@ def _handle_sign_in(request: HttpRequest, sociallogin: SocialLogin, claims: oidc
 
     if not sociallogin.is_existing:
         _link_account(sociallogin, user, people)
-    groups = oidc_claims.get_groups(claims, get_config().groups_claim)
+    groups = oidc_claims.get_groups(claims, get_sso_config().groups_claim)
     with unrestricted():  # bypass row-level security, which limits a signed-in user to one organisation
         for person in people:
             directory_groups.sync_roles(person, groups=groups)
@@ -261,7 +264,7 @@ def _find_user_by_email(claims: oidc_claims.Claims) -> User:
         raise SignInRejectedError(
             "The identity provider did not send your email address. Ask its administrator to enable the email claim."
         )
-    if not (get_config().trusts_emails or oidc_claims.is_email_verified(claims)):
+    if not (get_sso_config().trusts_emails or oidc_claims.is_email_verified(claims)):
         raise SignInRejectedError(
             f"The identity provider has not verified {email}. Verify the address there and sign in again. If "
             "the provider never reports verification, the portal operator can set OIDC_TRUST_EMAILS."
@@ -281,7 +284,7 @@ def _link_account(sociallogin: SocialLogin, user: User, people: list[Person]) ->
     sociallogin.account.user = user
     sociallogin.account.save()
     for person in people:
-        record_event(SSO_ACCOUNT_LINKED, person, by=SYSTEM, name=person.name, service=get_config().name)
+        record_event(SSO_ACCOUNT_LINKED, person, by=SYSTEM, name=person.name, service=get_sso_config().name)
 
 
 def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, claims: oidc_claims.Claims) -> None:
@@ -291,7 +294,7 @@ def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, cla
 
     auth_time = oidc_claims.get_auth_time(claims)
     redirected_at = float(sociallogin.state.get("begun_at", time.time()))
-    supports_reauthentication = get_config().supports_reauthentication
+    supports_reauthentication = get_sso_config().supports_reauthentication
     if not supports_reauthentication or auth_time is None:
         # The provider cannot prove a new sign-in, so the user needs local MFA instead. Briefly allow them to enrol.
         reauthentication.store_sso_identification(request)

@@ -45,7 +45,7 @@ def start_sign_in(request: HttpRequest) -> HttpResponse:
     process = AuthProcess.LOGIN
     if request.user.is_authenticated:
         process = AuthProcess.REDIRECT  # marks the callback as a reauthentication
-        if single_sign_on.get_config().supports_reauthentication:
+        if single_sign_on.get_sso_config().supports_reauthentication:
             auth_params["prompt"] = "login"
             auth_params["max_age"] = "0"
 
@@ -70,7 +70,7 @@ def handle_callback(request: HttpRequest) -> HttpResponse:
     if not single_sign_on.is_configured():
         raise Http404
     issuer = request.GET.get("iss")
-    if issuer is not None and issuer != single_sign_on.get_config().issuer:  # RFC 9207
+    if issuer is not None and issuer != single_sign_on.get_sso_config().issuer:  # RFC 9207
         return single_sign_on.render_rejection(
             request, "The response's issuer does not match the configured identity provider."
         )
@@ -150,7 +150,7 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
 
     If the provider cannot prove a fresh sign-in, suggest a passkey so that the user can reauthenticate locally.
     """
-    sso_config = single_sign_on.get_config()
+    sso_config = single_sign_on.get_sso_config()
     if auth_time is not None:
         reauthentication.store_sso_auth_time(request, auth_time)
     cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication

@@ -69,7 +69,7 @@ login = SignInView.as_view()
 @require_http_methods(["GET", "POST"])
 def reauthenticate(request: HttpRequest) -> HttpResponse:
     """Prompt for a password, code, passkey or SSO sign-in, then return to the original page."""
-    methods = reauthentication.get_methods(request.user)
+    methods = reauthentication.get_reauthentication_methods(request.user)
     # A method is identified by the name of the form field that it submits. SSO has no form.
     form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
     forms = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}

@@ -142,7 +142,7 @@ def build_profile_context(viewer: Person) -> dict[str, object]:
         "factors": factors,
         "has_app": any(not factor.is_passkey for factor in factors),
         "unused_code_count": mfa.count_unused_codes(viewer.user),
-        "sessions": sessions.list_active(viewer.user),
+        "sessions": sessions.list_active_sessions(viewer.user),
         "roles": list(viewer.roles.order_by("name")),
         "tokens": list(Token.objects.filter(person=viewer).order_by("-created_at")),
     }

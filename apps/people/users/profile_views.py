@@ -73,7 +73,7 @@ def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
 
 @require_POST
 def revoke_other_sessions(request: Request) -> HttpResponse:
-    revoked_count = sessions.revoke_others(request)
+    revoked_count = sessions.end_other_sessions(request)
     noun = "session" if revoked_count == 1 else "sessions"
     messages.info(request, f"Signed out of {revoked_count} other {noun}.")
     return redirect("people:profile")
@@ -87,7 +87,7 @@ def switch_organisation(request: Request) -> HttpResponse:
     for organisation in request.organisations:
         if str(organisation.pk) == selected_id:
             remember_organisation(request, organisation.pk)
-            sessions.rotate_key(request)
+            sessions.rotate_session_key(request)
     return redirect("incidents:home")
 
 

@@ -20,7 +20,7 @@ from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import lifecycle
-from apps.approvals.requests.satisfiability import list_blockers
+from apps.approvals.requests.satisfiability import list_approval_blockers
 from apps.approvals.rules.approvers import get_approvers, list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
@@ -111,7 +111,9 @@ def preview_review(revision: Revision, *, by: Person) -> dict[str, object] | Non
         rule=policy_decision.as_plan(),
         required_permission=policy_decision.required_permission,
     )
-    return build_preview_card(unsaved_request, list_blockers([unsaved_request], PUBLISH_PLAYBOOKS, "submit")[0])
+    return build_preview_card(
+        unsaved_request, list_approval_blockers([unsaved_request], PUBLISH_PLAYBOOKS, "submit")[0]
+    )
 
 
 def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Person) -> PolicyDecision:
@@ -268,4 +270,4 @@ def lock_open_requests(revision: Revision) -> list[ApprovalRequest]:
 def withdraw(approval_requests: list[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void approval requests whose draft was changed or discarded."""
     for approval_request in approval_requests:
-        lifecycle.void(approval_request, by=by, reason=reason)
+        lifecycle.void_request(approval_request, by=by, reason=reason)

@@ -163,7 +163,7 @@ def create_connection(request: Request, body: NewConnection) -> Status[Connectio
     """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.get_actor(request)
-    connection = lifecycle.connect(request.organisation, by=actor, **body.model_dump())
+    connection = lifecycle.add_connection(request.organisation, by=actor, **body.model_dump())
     return Status(201, ConnectionResponse.from_model(connection))
 
 
@@ -217,7 +217,7 @@ def create_check(request: Request, id: str) -> ConnectionCheckResponse:
     """Authenticates and verifies every permission that the actions need. Changes nothing at the provider."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     connection = _get_active_connection(request, id)
-    checked_connection = lifecycle.check(connection, by=rest_api.get_actor(request))
+    checked_connection = lifecycle.run_connection_check(connection, by=rest_api.get_actor(request))
     return ConnectionCheckResponse.from_model(checked_connection)
 
 

@@ -79,7 +79,7 @@ class RequestsSession:
         return self._send(method, full_url, request_headers, body)
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
-        secrets = (single_sign_on.get_config().client_secret,)
+        secrets = (single_sign_on.get_sso_config().client_secret,)
         request = http_client.Request(
             name="The identity provider",
             method=method,

@@ -16,7 +16,7 @@ LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, truncate=True)
 @periodic_task("deliver anchor webhooks", interval_seconds=TICK_SECONDS)
 def deliver_anchors() -> int:
     """Send each webhook its pending anchors and return the number accepted."""
-    return webhooks.deliver_pending(_post_anchor)
+    return webhooks.deliver_pending_anchors(_post_anchor)
 
 
 def _post_anchor(url: str, body: bytes) -> None:

@@ -37,7 +37,7 @@ from rollback_portal.sdk.contract import ConnectionConfig, Provider
 
 
 @transaction.atomic
-def connect(
+def add_connection(
     organisation: Organisation,
     *,
     by: Actor,
@@ -49,7 +49,7 @@ def connect(
     runner: str | UUID | None = None,
     credentials_expire_on: date | None = None,
 ) -> Connection:
-    """Create a connection with encrypted credentials. `runner` is an ID. Does not call the provider; `check` does.
+    """Create a connection with encrypted credentials. `runner` is an ID. Does not call the provider; `run_connection_check` does.
 
     Raises ForbiddenError, InvalidInputError (naming the field), or ApplicationError if the name is taken.
     """
@@ -93,7 +93,7 @@ def connect(
     return connection
 
 
-def check(connection: Connection, *, by: Actor) -> Connection:
+def run_connection_check(connection: Connection, *, by: Actor) -> Connection:
     """Run the provider's read-only connection check and store the findings.
 
     Not atomic, because it calls the provider. Raises ForbiddenError, or ApplicationError if the credentials were

@@ -148,7 +148,7 @@ def _enforce_rate_limit(connection: Connection) -> None:
     window_number = int(now // WINDOW_SECONDS)
     key = f"deliveries:{connection.pk}:{window_number}"
     counter_lifetime = timedelta(seconds=2 * WINDOW_SECONDS)  # long enough to outlast the window
-    delivery_count = attempt_counter.increment(key, counter_lifetime)
+    delivery_count = attempt_counter.count_attempt(key, counter_lifetime)
     if delivery_count > MAX_DELIVERIES_PER_WINDOW:
         retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
         raise RateLimitError(

@@ -19,7 +19,7 @@ RUNNER_WIDE_CODES = frozenset({CODE_BY_KIND[AccessKind.STATE_DIRECTORY], CODE_BY
 MAX_PROBLEMS, MAX_MESSAGE_LENGTH = 10, 1000
 
 
-def is_outdated(inventory: Mapping[str, Mapping[str, Any]]) -> bool:
+def is_runner_outdated(inventory: Mapping[str, Mapping[str, Any]]) -> bool:
     """Return whether the runner's version cannot test its access. A runner without targets does not reveal that."""
     descriptions = [description for targets in inventory.values() for description in targets.values()]
     return any(not description.get(INVENTORY_FLAG) for description in descriptions)
@@ -30,7 +30,7 @@ def check_access(provider: Provider, config: ConnectionConfig, status: RunnerSta
     # `inventory` is the runner's report of its configured targets, grouped by the kind of job (`runner_kind`).
     if provider.runner_kind is None or not status.inventory:
         return []
-    if is_outdated(status.inventory):
+    if is_runner_outdated(status.inventory):
         message = f"This version of the runner cannot test its access. {UPGRADE_INSTRUCTION}"
         return [Finding("warning", message, OUTDATED_CODE)]
 

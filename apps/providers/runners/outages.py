@@ -28,33 +28,33 @@ def get_runners_in_use() -> QuerySet[Runner]:
     return Runner.objects.filter(Exists(connections), enrolled_at__isnull=False)
 
 
-def get_unnoticed() -> QuerySet[Runner]:
+def get_unnoticed_outages() -> QuerySet[Runner]:
     """Return the unavailable runners whose outage has not been noticed."""
     return get_runners_in_use().filter(IS_UNAVAILABLE, outage_noticed_at=None)
 
 
-def get_reconnected() -> QuerySet[Runner]:
+def get_reconnected_runners() -> QuerySet[Runner]:
     """Return the runners that have polled since their outage was noticed."""
     return Runner.objects.filter(last_seen_at__gt=F("outage_noticed_at"), revoked_at=None)
 
 
-def get_reportable() -> QuerySet[Runner]:
+def get_reportable_outages() -> QuerySet[Runner]:
     """Return the runners whose outage has outlasted the grace period and has not been reported."""
     return _get_unreported().filter(outage_noticed_at__lt=Now() - GRACE_PERIOD)
 
 
 def track_outages() -> int:
     """Close the outages of reconnected runners and open new ones. Return how many changed."""
-    reconnected_ids = get_reconnected().values_list("pk", flat=True)
+    reconnected_ids = get_reconnected_runners().values_list("pk", flat=True)
     closed_count = sum(process_each(reconnected_ids, _close_outage))
-    opened_count = get_unnoticed().update(outage_noticed_at=Now())
+    opened_count = get_unnoticed_outages().update(outage_noticed_at=Now())
     return closed_count + opened_count
 
 
 @transaction.atomic
 def _close_outage(runner_id: UUID) -> bool:
     """Clear a reconnected runner's outage. Return False if another worker has it, or it no longer needs clearing."""
-    runner = get_reconnected().select_for_update(no_key=True, skip_locked=True).filter(pk=runner_id).first()
+    runner = get_reconnected_runners().select_for_update(no_key=True, skip_locked=True).filter(pk=runner_id).first()
     if runner is None:
         return False
     Runner.objects.filter(pk=runner_id).update(outage_noticed_at=None, outage_reported_at=None)

@@ -62,7 +62,7 @@ def list_connections(request: Request) -> HttpResponse:
     warnings_by_connection = collect_remarks(request.organisation.pk)
     rows = []
     for connection in visible_connections(request).order_by("name"):
-        tile = tiles.ProviderTile(get_provider(connection))
+        tile = tiles.ProviderTile(get_provider_or_404(connection))
         # Credentials are withheld from use if the connection's destination has changed since they were entered.
         withheld_reason = credentials.get_withheld_reason(connection)
         warnings = warnings_by_connection.get(connection.pk, [])
@@ -75,7 +75,7 @@ def list_connections(request: Request) -> HttpResponse:
 def choose_provider(request: Request) -> HttpResponse:
     """Let an administrator choose a provider to connect. `?q=` filters by keywords."""
     permissions.may_connect(request.person).raise_if_denied()
-    query = tiles.get_query(request)
+    query = tiles.get_tile_query(request)
     return render(request, "providers/choose.html", {"tiles": tiles.search_tiles(query), "query": query})
 
 
@@ -91,7 +91,7 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
     if form.is_valid():
         connection = form.connect(request.organisation, request.person)
         if connection:
-            lifecycle.check(connection, by=request.person)
+            lifecycle.run_connection_check(connection, by=request.person)
             return redirect("providers:connection", connection.pk)
 
     status = 422 if form.is_bound else 200
@@ -118,7 +118,7 @@ def show_connection(request: Request, connection_id: str) -> HttpResponse:
 def check_connection(request: Request, connection_id: str) -> HttpResponse:
     """Run the connection check now."""
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    lifecycle.check(connection, by=request.person)
+    lifecycle.run_connection_check(connection, by=request.person)
     return redirect("providers:connection", connection.pk)
 
 
@@ -132,7 +132,7 @@ def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
     if form.is_valid():
         is_replaced = form.replace(request.person)
         if is_replaced:
-            lifecycle.check(connection, by=request.person)
+            lifecycle.run_connection_check(connection, by=request.person)
             messages.success(request, "Credentials updated.")
             return redirect("providers:connection", connection.pk)
     return render(request, "providers/connection.html", build_detail_context(request, connection, form), status=422)
@@ -163,7 +163,7 @@ def edit_connection(request: Request, connection_id: str) -> HttpResponse:
     updated_connection = form.change(connection, request.person) if form.is_valid() else None
     if updated_connection:
         if updated_connection.checked_at is None:  # pointing the connection elsewhere clears its last check
-            lifecycle.check(updated_connection, by=request.person)
+            lifecycle.run_connection_check(updated_connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
     return render(request, "providers/change.html", {"form": form, "connection": connection}, status=status)
@@ -194,7 +194,7 @@ def build_detail_context(
         "connection": connection,
         "destination_differences": differences,
         "pending_releases": pending_credential_approvals,
-        "provider": get_provider(connection),
+        "provider": get_provider_or_404(connection),
         "labelled_settings": _list_labelled_settings(connection),
         "uses": search_queryset(
             request, uses, search_fields=USAGE_SEARCH_FIELDS, singular="environment", plural="environments"
@@ -205,7 +205,7 @@ def build_detail_context(
         "rejections": recent_rejections[: rejections.MAX_RECENT_REJECTIONS],
         "app_manifest": app_manifests.build_manifest(connection),
         "form": form,
-        "check_forms": build_check_forms(get_provider(connection), submitted_form),
+        "check_forms": build_check_forms(get_provider_or_404(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
         "may_check": permissions.may_check(request.person, connection),  # test the connection itself
         "may_run_checks": permissions.may_ask(request.person, connection),  # query data through it
@@ -214,7 +214,7 @@ def build_detail_context(
 
 def _list_labelled_settings(connection: Connection) -> list[tuple[str, object]]:
     """Return the connection's settings as (form label, value) pairs."""
-    labels = {field.name: field.label for field in get_provider(connection).settings}
+    labels = {field.name: field.label for field in get_provider_or_404(connection).settings}
     labelled_settings: list[tuple[str, object]] = []
     for name, value in connection.settings.items():
         display_value = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
@@ -227,7 +227,7 @@ def visible_connections(request: Request) -> QuerySet[Connection]:
     return Connection.objects.active_in(request.organisation).select_related("runner")
 
 
-def get_provider(connection: Connection) -> Provider:
+def get_provider_or_404(connection: Connection) -> Provider:
     return registry.get_provider(connection.provider)
 
 

@@ -78,7 +78,7 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
         require_recent_sign_in(request, next_url=request.path)
         updated_connection = form.save(request.person) if form.is_valid() else None
         if updated_connection:
-            lifecycle.check(updated_connection, by=request.person)  # rerun the connection's checks
+            lifecycle.run_connection_check(updated_connection, by=request.person)  # rerun the connection's checks
             messages.success(request, "Field mapping saved. It applies to new deliveries.")
             return redirect("providers:connection", connection.pk)
     elif last_delivery or form.is_bound:

@@ -133,7 +133,7 @@ class ConnectionForm(CredentialsForm):
         """Create the connection. On failure, add the errors to the form and return None."""
         return call_with_form_errors(
             self,
-            lambda: lifecycle.connect(
+            lambda: lifecycle.add_connection(
                 organisation,
                 by=by,
                 provider=self.provider.slug,

@@ -55,13 +55,13 @@ def get_request_limit(request: HttpRequest) -> int | None:
 def enrol(request: HttpRequest) -> HttpResponseBase:
     """Exchange a single-use enrolment token for the runner's token and signing key."""
     counter_key = f"runner-enrolment:{get_client_ip(request)}"
-    if attempt_counter.get_count(counter_key) >= MAX_FAILED_ENROLMENTS:
+    if attempt_counter.get_attempt_count(counter_key) >= MAX_FAILED_ENROLMENTS:
         raise RateLimitError("Too many failed enrolments. Retry in a minute.", retry_after=ENROLMENT_WINDOW.seconds)
     enrolment = parse_message(request, messages.Enrolment)
     try:
         runner, token, key = lifecycle.enrol(enrolment.token, hostname=enrolment.hostname, version=enrolment.version)
     except lifecycle.InvalidTokenError:
-        attempt_counter.increment(counter_key, ENROLMENT_WINDOW)
+        attempt_counter.count_attempt(counter_key, ENROLMENT_WINDOW)
         raise
     identity = {"id": str(runner.pk), "name": runner.name, "token": token, "signing_key": key.hex()}
     return JsonResponse(identity, status=201, headers={"Cache-Control": "no-store"})

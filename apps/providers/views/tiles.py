@@ -72,7 +72,7 @@ class ProviderTile:
         return next((category for category in CATEGORIES if self.provider.roles[0] in category.roles), OTHER_CATEGORY)
 
 
-def get_query(request: HttpRequest) -> str:
+def get_tile_query(request: HttpRequest) -> str:
     return request.GET.get("q", "").strip()[:MAX_QUERY_LENGTH]
 
 

@@ -124,7 +124,7 @@ def _predict_by_severity(context: CheckContext, start_policy: PolicyDecision) ->
     policies = {context.incident.severity: start_policy}
     for severity in SEVERITIES:
         if severity not in policies:
-            incident = dry_run.build_incident(
+            incident = dry_run.build_unsaved_incident(
                 context.environment, by=context.requester, now=context.now, severity=severity
             )
             policies[severity] = _predict_start_policy(context, incident)

@@ -198,7 +198,7 @@ def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_ho
 
 def _is_runner_upgraded(connection: Connection, findings: Sequence[Finding]) -> bool:
     """Return whether the findings report an outdated runner that is now up to date."""
-    if connection.runner is None or access_check.is_outdated(connection.runner.inventory):
+    if connection.runner is None or access_check.is_runner_outdated(connection.runner.inventory):
         return False
     return any(finding.code == access_check.OUTDATED_CODE for finding in findings)
 

@@ -63,7 +63,7 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         result = _build_error_result(state, runner, error)
         _attribute_failures(context, state, result.cause)
         return result
-    if access_check.is_outdated(runner.inventory):
+    if access_check.is_runner_outdated(runner.inventory):
         message = f"The runner “{runner}” is online, but its version cannot test its access."
         fix = Fix(UPGRADE_INSTRUCTION, runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, f"runner_outdated:{runner.pk}", fix)

@@ -19,7 +19,7 @@ from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_release_verdicts, list_verdicts
 
 
-def resolve_for(environment: Environment, name: ReleaseName) -> Resolution:
+def resolve_release_name(environment: Environment, name: ReleaseName) -> Resolution:
     """Find the name among the deployments of the environment's service."""
     return resolve(Deployment.objects.filter(service=environment.service_id), name, environment.pk)
 
@@ -77,7 +77,7 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     return not is_ambiguous(environment, version, commit)
 
 
-def find_latest(deployments: QuerySet[Deployment], version: str, commit: str) -> Deployment | None:
+def find_latest_match(deployments: QuerySet[Deployment], version: str, commit: str) -> Deployment | None:
     """Return the latest of `deployments` that best matches `version` and `commit`, or None."""
     resolution = resolve(deployments, parse_name(version, commit))
     # Prefer exact matches, then other images of the same code, then uncertain matches.
@@ -147,7 +147,7 @@ def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) 
 
 def _list_code_verdicts(environment: Environment, name: ReleaseName) -> list[Verdict]:
     """Return the verdicts on the name's commit or version, for an image that the portal knows without its commit."""
-    same_code = resolve_for(environment, replace(name, digest="")).matches
+    same_code = resolve_release_name(environment, replace(name, digest="")).matches
     return _select_for_new_build(_list_verdicts(environment, same_code))
 
 

@@ -82,7 +82,7 @@ def check_requirement(environment: Environment, resolution: Resolution, visibili
         return None
     source_name = source.name if visibility.includes(get_scope(source)) else ""  # empty if hidden from the viewer
     outcome = _evaluate(source, resolution)
-    if outcome.state != RequirementState.VERIFIED and is_return(environment, resolution):
+    if outcome.state != RequirementState.VERIFIED and was_live_before(environment, resolution):
         outcome = _Outcome(RequirementState.EXEMPT)  # it was live here before, so this is a rollback or a redeployment
     if outcome.state in (RequirementState.VERIFIED, RequirementState.EXEMPT):
         return Requirement(source.pk, source_name, outcome.state, reason="")
@@ -235,7 +235,7 @@ def _is_marked_good_by_user(deployment: Deployment) -> bool:
     return get_eligibility(deployment).status not in (TargetStatus.VERIFICATION_FAILED, TargetStatus.POSSIBLY_FAULTY)
 
 
-def is_return(environment: Environment, resolution: Resolution) -> bool:
+def was_live_before(environment: Environment, resolution: Resolution) -> bool:
     """Return True if the requested release was live in this environment before.
 
     `resolution.matches` are the deployments that the requested version, tag or digest refers to, latest first.

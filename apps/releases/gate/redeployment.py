@@ -215,7 +215,7 @@ def _list_block_reasons(pin: Pin, version: str) -> list[str]:
     """Describe where the version was rolled back or marked as bad."""
     # Approvers may lack access to other environments, so those are not named.
     visibility = Visibility(environments=frozenset({pin.environment_id}))
-    resolved_version = lookup.resolve_for(pin.environment, parse_name(version))
+    resolved_version = lookup.resolve_release_name(pin.environment, parse_name(version))
     verdicts = lookup.find_verdicts(pin.environment, resolved_version)
     return [verdict.redact(visibility).describe() for verdict in verdicts]
 

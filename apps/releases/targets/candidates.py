@@ -229,7 +229,7 @@ def _load_targets(
     return targets
 
 
-def select_default(targets: Iterable[Target]) -> Target | None:
+def select_default_target(targets: Iterable[Target]) -> Target | None:
     """Return the default target among the result of `list_targets`, or None.
 
     One whose image was last seen missing comes last, also when that result is too old to make it unavailable.
@@ -238,9 +238,9 @@ def select_default(targets: Iterable[Target]) -> Target | None:
     return min(eligible, key=lambda target: target.deployment.had_missing_image, default=None)
 
 
-def select_for_proposal(targets: Sequence[Target]) -> Target | None:
+def select_proposal_target(targets: Sequence[Target]) -> Target | None:
     """Return the default target or, without one, the latest fallback. The caller must show its status."""
-    return select_default(targets) or next((target for target in targets if target.is_fallback), None)
+    return select_default_target(targets) or next((target for target in targets if target.is_fallback), None)
 
 
 def resolve_target(
@@ -268,12 +268,12 @@ def resolve_target(
         raise InvalidInputError("Select the release to roll forward to.", field="target")
     targets = list_targets(environment, before, query_host=query_host, allow_unverified=allow_unverified)
     allowed_targets = targets if allow_unverified else [target for target in targets if target.known_good]
-    default = select_for_proposal(allowed_targets) if allow_fallback else select_default(allowed_targets)
+    default = select_proposal_target(allowed_targets) if allow_fallback else select_default_target(allowed_targets)
     if default:
         return default.deployment
     advice = "Select a target, or mark a deployment as known good."
     details: dict[str, Any] = {}
-    if fallback := select_for_proposal(allowed_targets):  # suggest what `allow_fallback` would have selected
+    if fallback := select_proposal_target(allowed_targets):  # suggest what `allow_fallback` would have selected
         version = fallback.deployment.version
         advice = f"To use {version} anyway, specify it as the target."
         details["fallback"] = {"id": str(fallback.deployment.pk), "version": version}
@@ -286,7 +286,7 @@ def _select_most_likely(targets: Iterable[Target]) -> Target | None:
     not_running = [target for target in targets if not (target.is_live or target.is_stuck)]
     # Ignore releases newer than the live one, unless there is a verdict (rolled back or marked bad) to report.
     relevant = [target for target in not_running if target.verdict or not target.is_newer]
-    if default := select_default(relevant):
+    if default := select_default_target(relevant):
         return default
     # Otherwise take the latest, which comes first, preferring one whose health is known.
     with_evidence = [target for target in relevant if target.eligibility.status != TargetStatus.NO_EVIDENCE]
@@ -410,4 +410,4 @@ def _may_have_served(deployment: Deployment, environment: Environment, hosted: H
 def find_rollback_target(incident: Incident) -> Target | None:
     """Return the target that a proposal would default to. One query; calls no provider."""
     targets = list_targets(incident.environment, incident.started_at, query_host=False)
-    return select_for_proposal(targets)
+    return select_proposal_target(targets)

@@ -50,7 +50,7 @@ class PolledReleases:
     releases: list[HostedDeployment]
 
 
-def list_importable(environment: Environment) -> ImportCandidates:
+def list_importable_releases(environment: Environment) -> ImportCandidates:
     """Return the releases that can be imported. Queries the hosting provider with a timeout of a few seconds.
 
     Releases newer than the live one are excluded: if they served before, they were rolled back at the provider.
@@ -69,7 +69,7 @@ def list_importable(environment: Environment) -> ImportCandidates:
 
 
 def remember_importable(environment: Environment, host_report: HostReport) -> None:
-    """Keep the releases of a successful poll for `list_importable`, in case the host is too slow for a page."""
+    """Keep the releases of a successful poll for `list_importable_releases`, in case the host is too slow for a page."""
     releases = _list_usable_releases(host_report)[:MAX_CANDIDATES]
     without_authors = [replace(release, author="") for release in releases]  # erasure does not cover the cache
     cache.set(_get_cache_key(environment), PolledReleases(environment.live_id, without_authors), MAX_POLL_AGE_SECONDS)

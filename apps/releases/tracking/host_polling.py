@@ -42,7 +42,7 @@ class PendingPoll:
     is_full: bool = False  # it also lists the deployments
 
 
-def poll_now(environment: Environment) -> Environment:
+def poll_host_now(environment: Environment) -> Environment:
     """Poll the provider, waiting at most 2.5 seconds, and return the environment with its live release updated.
 
     Must run outside a transaction. Without a provider or a response, the live release is unchanged.

@@ -176,7 +176,7 @@ def _store_check(pending: PendingSamples, now: datetime) -> None:
     verdict = observations.advance(observation, samples, now, defer_failure=True)  # stores any verdict but FAILED
     if verdict and verdict.state == VerificationState.FAILED:
         # The errors may come from a newer release, so ask the hosting provider what is live, and evaluate again.
-        host_polling.poll_now(observation.live_period.environment)
+        host_polling.poll_host_now(observation.live_period.environment)
         # They may also come from a database outage. If a worker is still reading it, decide when the lease expires.
         if dependencies.check_databases(observation.live_period.environment):
             observations.advance(observation, [], now)  # no new samples; a failure is now stored too

@@ -22,7 +22,7 @@ from apps.deployments.services.runner_assignments import find_unmonitored_url
 from apps.incidents.causes.suspects import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_for_proposal
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_proposal_target
 from apps.releases.targets.fitness import FitnessResult
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
@@ -90,7 +90,7 @@ class EnvironmentPanel:
     @property
     def rollback_target(self) -> Target | None:
         """The default target, or None."""
-        return select_for_proposal([row.target for row in self.history])
+        return select_proposal_target([row.target for row in self.history])
 
 
 def build_environment_panels(

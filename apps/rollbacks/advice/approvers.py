@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from apps.accounts.permission_codes import PROPOSE
-from apps.approvals.requests.satisfiability import list_blockers
+from apps.approvals.requests.satisfiability import list_approval_blockers
 from apps.approvals.rules.evaluation import ApprovalTerms
 from apps.approvals.views.request_card import build_preview_card
-from apps.incidents.impact.scope import focus_on
+from apps.incidents.impact.scope import focus_on_environment
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.planning.applicable_steps import build_condition_facts, filter_steps, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import build_requests_for_terms, get_step_terms, predict_step_policies
@@ -22,7 +22,7 @@ def list_approval_cards(preview: ProposalPreview) -> list[dict[str, Any]]:
     if not preview.incident._state.adding:  # a new incident is not saved until the form is submitted
         unsaved_requests[0].incident = preview.incident
     # A plan reports its own blockers.
-    blockers = [""] * len(terms) if preview.draft else list_blockers(unsaved_requests, PROPOSE, "propose")
+    blockers = [""] * len(terms) if preview.draft else list_approval_blockers(unsaved_requests, PROPOSE, "propose")
     return [
         {**build_preview_card(unsaved_request, blocker), "label": label}
         for label, unsaved_request, blocker in zip(labels, unsaved_requests, blockers, strict=True)
@@ -31,7 +31,7 @@ def list_approval_cards(preview: ProposalPreview) -> list[dict[str, Any]]:
 
 def _predict_step_terms(preview: ProposalPreview) -> list[tuple[str, ApprovalTerms]]:
     """Label the steps by name only, because planning may still omit some and renumber the others."""
-    incident = focus_on(preview.incident, preview.environment)
+    incident = focus_on_environment(preview.incident, preview.environment)
     reverted = get_reverted_changes(preview.source, preview.target)
     facts = build_condition_facts(incident, preview.source, preview.inputs, reverted=reverted)
     definition = filter_steps(preview.definition, facts)

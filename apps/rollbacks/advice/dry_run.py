@@ -140,13 +140,15 @@ def simulate_in(
 ) -> DryRun:
     """Dry-run a playbook revision for a hypothetical incident that starts now in the environment.
 
-    `runs_custom_reads` allows queries and requests that the playbook's author wrote. See `simulate` for the rest.
+    `runs_custom_reads` allows queries and requests that the playbook's author wrote. See `simulate_playbook` for the rest.
     """
-    incident = build_incident(environment, by=by, now=timezone.now(), severity=severity)
-    return simulate(revision, incident, by=by, target=target, inputs=inputs, runs_custom_reads=runs_custom_reads)
+    incident = build_unsaved_incident(environment, by=by, now=timezone.now(), severity=severity)
+    return simulate_playbook(
+        revision, incident, by=by, target=target, inputs=inputs, runs_custom_reads=runs_custom_reads
+    )
 
 
-def build_incident(
+def build_unsaved_incident(
     environment: Environment, *, by: Person, now: datetime, severity: str = DEFAULT_SEVERITY
 ) -> Incident:
     """Return an unsaved incident that starts at `now` in the environment."""
@@ -163,7 +165,7 @@ def build_incident(
     )
 
 
-def simulate(
+def simulate_playbook(
     revision: Revision,
     incident: Incident,
     *,
@@ -187,7 +189,7 @@ def simulate(
         raise NotFoundError("Not found.")
     may(by, SEE_INTERNAL, environment).raise_if_denied()
 
-    incident = scope.focus_on(incident, environment)  # a copy with `environment` as its primary environment
+    incident = scope.focus_on_environment(incident, environment)  # a copy with `environment` as its primary environment
     definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))  # the incident's real rollback, to replay
     source_deployment = actual_run.previous if actual_run else _get_live_deployment(incident)

@@ -105,7 +105,9 @@ class ProposalPreview:
         """Who must approve the start of the run. Without a plan, this is predicted from the playbook."""
         if self.draft:
             return self.draft.policy_decision
-        incident = scope.focus_on(self.incident, self.environment)  # a copy with this environment as its primary one
+        incident = scope.focus_on_environment(
+            self.incident, self.environment
+        )  # a copy with this environment as its primary one
         replaced_release = self.source
         reverted = get_reverted_changes(replaced_release, self.target)
         definition = predict_repair_step(self.definition) if self.repair_schema else self.definition

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from apps.databases.evidence import AssessedChange, Database, list_databases
 from apps.databases.models import SchemaExemption
 from apps.deployments.models.services import Deployment, Environment
-from apps.releases.targets.candidates import list_targets, select_for_proposal
+from apps.releases.targets.candidates import list_targets, select_proposal_target
 from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 
@@ -36,7 +36,7 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     """
     candidates = list_targets(environment, query_host=False)
     selectable = [candidate.deployment for candidate in candidates if not candidate.is_live]
-    default = select_for_proposal(candidates)
+    default = select_proposal_target(candidates)
     if target is None:
         if default:
             target = default.deployment

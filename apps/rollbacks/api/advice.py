@@ -66,6 +66,8 @@ def _assess(request: Request, id: str, triage_params: AdviceQuery) -> IncidentAd
     may(rest_api.get_actor(request), SEE_INTERNAL, incident).raise_if_denied()
     environment = resolve_selected_environment(request, incident, triage_params.service, triage_params.environment)
     may(request.actor, SEE_INTERNAL, environment).raise_if_denied()
-    scoped_incident = scope.focus_on(incident, environment)  # an in-memory copy with this as its primary environment
+    scoped_incident = scope.focus_on_environment(
+        incident, environment
+    )  # an in-memory copy with this as its primary environment
     answers = triage_params.merge_into(get_default_answers(scoped_incident))
     return assess_incident(scoped_incident, answers)

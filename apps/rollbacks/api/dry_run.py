@@ -94,7 +94,7 @@ def _simulate(
     incidents = Incident.objects.select_related("environment__service", "environment__live", "service")
     incident = rest_api.resolve_reference(incidents, request, "incident", pk=query.incident)
     environment = resolve_selected_environment(request, incident, query.service, query.environment)
-    simulation = dry_run.simulate(
+    simulation = dry_run.simulate_playbook(
         revision,
         incident,
         by=actor,

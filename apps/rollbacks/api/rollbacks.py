@@ -147,9 +147,9 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     environment = resolve_selected_environment(request, incident, body.service, body.environment)
     may_propose(person, environment).raise_if_denied()
 
-    environment = host_polling.poll_now(environment)  # refresh the live release before choosing a target
+    environment = host_polling.poll_host_now(environment)  # refresh the live release before choosing a target
     # An incident can span several environments. Choose the playbook and target from a copy that has this as primary.
-    incident_in_environment = scope.focus_on(incident, environment)
+    incident_in_environment = scope.focus_on_environment(incident, environment)
     if revision is None:
         revision = require_published_revision(select_only_applicable(incident_in_environment))
     target = proposing.select_target(incident_in_environment, revision, body.target)

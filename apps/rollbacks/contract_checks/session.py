@@ -65,7 +65,7 @@ class ContractSession:
 
     def _run_checks(self, target_name: str) -> Iterator[Finding]:
         """Run the read-only checks and then, if there is a `confirm` callback, a real rollback."""
-        self.connection = lifecycle.check(self.connection, by=self.by)
+        self.connection = lifecycle.run_connection_check(self.connection, by=self.by)
         self._require_allowed()  # the check may have revealed that this project is also used in production
         yield from (Finding(finding["level"], finding["message"]) for finding in self.connection.findings)
         if not self.connection.check_ok:

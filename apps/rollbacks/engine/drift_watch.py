@@ -48,7 +48,7 @@ def check_finished_runs() -> int:
 
 def _claim_and_check(rollback: Rollback) -> int:
     """Check the run for drift unless a worker did so within the poll interval. Return the number of drift events."""
-    is_claimed = attempt_counter.claim_first(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
+    is_claimed = attempt_counter.claim_first_attempt(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
     if not is_claimed:
         return 0
     # `process_each` logs a failure and tracks it until the next success. Wrap only the check itself, or a skipped
@@ -79,7 +79,9 @@ def _check_run(rollback: Rollback) -> int:
         needs_throttling = provider_interval > MIN_POLL_INTERVAL
         if needs_throttling:
             # Only the first caller in each interval gets True, across all workers.
-            is_due = attempt_counter.claim_first(f"finished-run:{rollback.pk}:{position}:{part}", provider_interval)
+            is_due = attempt_counter.claim_first_attempt(
+                f"finished-run:{rollback.pk}:{position}:{part}", provider_interval
+            )
             if not is_due:
                 continue
         observation = _observe_part(rollback, step, part)

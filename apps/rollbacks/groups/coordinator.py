@@ -108,7 +108,7 @@ def record_group_event(event_kind: EventKind, group: RollbackGroup, *, by: Perso
 def cancel_unstarted(members: Iterable[Rollback], reason: str, *, by: Person | System = SYSTEM) -> None:
     """Cancel locked members that have changed nothing, which releases their environments."""
     for member in members:
-        approvals.void(member.approval_request, by=by, reason=reason)
+        approvals.void_request(member.approval_request, by=by, reason=reason)
         summary = f"Nothing was changed. {reason}"
         transition_run(member, RollbackState.CANCELLED, reason=summary)
         title = member.title
@@ -208,7 +208,7 @@ def _record_approval(group: RollbackGroup) -> None:
 def _expire(members: Iterable[Rollback]) -> None:
     for member in members:
         if member.approval_request.state == ApprovalState.OPEN:
-            approvals.close(member.approval_request, ApprovalState.EXPIRED)
+            approvals.close_request(member.approval_request, ApprovalState.EXPIRED)
         lifecycle.expire(member.approval_request)
 
 

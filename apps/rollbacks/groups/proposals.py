@@ -35,7 +35,7 @@ from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.models.stored_types import Finding
-from apps.rollbacks.planning.available_playbooks import select_default
+from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import FINAL_STATES, RollbackState
@@ -245,9 +245,9 @@ def _run_planner(job: _PlanningJob) -> MemberDraft:
 
 def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposing.PreparedProposal:
     """Plan one environment's rollback, using the default playbook unless the request names a revision."""
-    environment = host_polling.poll_now(member.environment)  # refresh which release is live
-    focused_incident = scope.focus_on(incident, environment)  # a copy with this as its primary environment
-    revision = member.revision or select_default(focused_incident)
+    environment = host_polling.poll_host_now(member.environment)  # refresh which release is live
+    focused_incident = scope.focus_on_environment(incident, environment)  # a copy with this as its primary environment
+    revision = member.revision or select_default_playbook(focused_incident)
     definition = get_definition(revision)
     if definition.kind != "rollback":
         raise InvalidInputError(f"“{definition.name}” rolls forward, so it must run on its own.", field="playbook")

@@ -134,7 +134,9 @@ def preview_request(rollback: Rollback, policy_decision: PolicyDecision, request
     (unsaved_request,) = build_requests_for_terms(rollback.environment, requester, [policy_decision.as_plan()])
     if policy_decision.needs_no_approval:  # an operator never takes these actions alone
         return RequestPreview(unsaved_request, "No role can approve this request. Assign an operator role to a user.")
-    return RequestPreview(unsaved_request, satisfiability.list_blockers([unsaved_request], OPERATE, "request")[0])
+    return RequestPreview(
+        unsaved_request, satisfiability.list_approval_blockers([unsaved_request], OPERATE, "request")[0]
+    )
 
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:

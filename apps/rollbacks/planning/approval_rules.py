@@ -334,7 +334,7 @@ def get_approval_blockers(
     """Return why the start, and the first such step, could never get enough approvals. Each is "" if it could."""
     step_terms = get_step_terms(steps)
     unsaved = build_requests_for_terms(environment, requester, [policy_decision.as_plan(), *step_terms.values()])
-    reasons = satisfiability.list_blockers(unsaved, PROPOSE, "propose")
+    reasons = satisfiability.list_approval_blockers(unsaved, PROPOSE, "propose")
     # A sole operator cannot approve their own runs for a while after another approver is removed.
     cooldown_notice = explain_self_approval_cooldown(environment.organisation_id) if any(reasons) else ""
     start_blocker, *step_reasons = (reason and f"{reason} {cooldown_notice}".strip() for reason in reasons)
@@ -434,5 +434,5 @@ def withdraw_outdated() -> int:
 def _withdraw_if_outdated(rollback: Rollback) -> bool:
     reason = get_outdated_reason(rollback)
     if reason:
-        lifecycle.void(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
+        lifecycle.void_request(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
     return bool(reason)

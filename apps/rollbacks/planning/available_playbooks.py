@@ -63,7 +63,7 @@ def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | 
     return next((option for option in options if option.playbook.slug == slug), default)
 
 
-def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
+def select_playbook_for_release(incident: Incident, deployment: Deployment) -> Revision:
     """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none."""
     for playbook, definition in list_available(incident, kind="rollback"):
         if deployment.playbook:  # the deployment was registered with a specific playbook
@@ -78,7 +78,7 @@ def select_for_release(incident: Incident, deployment: Deployment) -> Revision:
     raise ApplicationError(f"No published playbook rolls back a release in {incident.environment}.")
 
 
-def select_default(incident: Incident) -> Revision:
+def select_default_playbook(incident: Incident) -> Revision:
     """Return the rollback playbook that the proposal form preselects. Raises `InvalidInputError` if there is none."""
     for playbook, _ in list_available(incident, "rollback"):
         if playbook.published:

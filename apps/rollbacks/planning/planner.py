@@ -128,7 +128,7 @@ def select_steps(proposal_input: ProposalInput) -> PlanOutline:
         verdict = assess_target(target, previous)
         migrations = verdict.migrations
     reverted = get_reverted_changes(previous, target)
-    incident = scope.focus_on(proposal_input.incident, environment)
+    incident = scope.focus_on_environment(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(incident, previous, proposal_input.inputs, migrations, reverted)
 
     unknown_names = proposal_input.unknown_names

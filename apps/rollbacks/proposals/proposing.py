@@ -112,7 +112,7 @@ def prepare(
     )
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
-        recent_changes = list_recent_changes(scope.focus_on(incident, environment))
+        recent_changes = list_recent_changes(scope.focus_on_environment(incident, environment))
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
@@ -328,7 +328,7 @@ def replan(
     _require_can_replan(rollback, requester)
 
     title = _build_title(proposal_input, draft)
-    lifecycle.void(rollback.approval_request, by=requester, reason="the plan was updated")
+    lifecycle.void_request(rollback.approval_request, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
     # No `causes` are passed, so the people who triggered an automatic proposal may approve the new plan.
     rollback.approval_request = _request_approval(
@@ -366,7 +366,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         raise ApplicationError(
             f"{bad_target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state
         )
-    environment = host_polling.poll_now(rollback.environment)  # refreshes which release is live
+    environment = host_polling.poll_host_now(rollback.environment)  # refreshes which release is live
     plan = load_plan(rollback)
     return prepare(
         rollback.incident,

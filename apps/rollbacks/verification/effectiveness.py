@@ -52,14 +52,14 @@ class Result(NamedTuple):
     reason: str = ""
 
 
-def find_result(run: Rollback) -> Event | None:
+def find_effectiveness_event(run: Rollback) -> Event | None:
     """Return the event that says whether the rollback helped, or None if that has not been assessed."""
     return get_events_about(run).filter(kind__in=RESULT_KINDS).first()
 
 
 def has_helped(run: Rollback) -> bool | None:
     """Return whether the rollback helped, or None if that is unknown."""
-    result = find_result(run) if run.approved_at else None
+    result = find_effectiveness_event(run) if run.approved_at else None
     return None if result is None or result.kind == events.EFFECT_UNKNOWN.name else result.kind == events.HELPED.name
 
 
@@ -101,7 +101,7 @@ def assess_due() -> int:
 @transaction.atomic
 def _assess(run: Rollback) -> bool:
     environment = lock_environment(run.environment)
-    if find_result(run):  # stored by another worker
+    if find_effectiveness_event(run):  # stored by another worker
         return False
     period = run.target.live_periods.filter(started_at__gte=run.approved_at).earliest("started_at")
     result = _evaluate(run, environment, period, database_now())

@@ -66,7 +66,7 @@ class DryRunForm(forms.Form):
         return self.cleaned_data
 
     def get_options(self) -> dict[str, Any]:
-        """Return the target and inputs for `dry_run.simulate`. The form must be valid."""
+        """Return the target and inputs for `dry_run.simulate_playbook`. The form must be valid."""
         inputs = {spec.name: parse_input(spec, self.cleaned_data[f"input-{spec.name}"]) for spec in self.input_specs}
         return {"target": self.cleaned_data["target"], "inputs": inputs}
 
@@ -93,7 +93,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         # An incident can affect several environments. `selection` has the chosen one, and links to the others.
         selection = select_environment(request, incident, request.path, incident=incident.pk, revision=revision.number)
         if form.is_valid():
-            simulation = dry_run.simulate(
+            simulation = dry_run.simulate_playbook(
                 revision,
                 incident,
                 by=person,

@@ -24,8 +24,8 @@ class EnvironmentSelection:
 
     @property
     def focused_incident(self) -> Incident:
-        """The incident as seen from the selected environment; see `scope.focus_on`."""
-        return scope.focus_on(self.incident, self.environment)
+        """The incident as seen from the selected environment; see `scope.focus_on_environment`."""
+        return scope.focus_on_environment(self.incident, self.environment)
 
 
 def select_environment(request: Request, incident: Incident, path: str, /, **params: object) -> EnvironmentSelection:

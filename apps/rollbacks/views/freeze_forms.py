@@ -37,7 +37,7 @@ class FreezeForm(FreezeScheduleForm):
         target = self.cleaned_data["scope"]  # a service, an environment, or the name of a wider scope
         return call_with_form_errors(
             self,
-            lambda: lifecycle.freeze(
+            lambda: lifecycle.start_freeze(
                 self.person.organisation,
                 by=self.person,
                 stops=self.cleaned_data["stops"],

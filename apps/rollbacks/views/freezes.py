@@ -68,7 +68,7 @@ class FreezeRow:
 
     @property
     def lift_extent(self) -> str:
-        return lifting.format_extent(self.freeze, self.freeze.occurrence_to_lift)
+        return lifting.format_lift_extent(self.freeze, self.freeze.occurrence_to_lift)
 
 
 def _list_visible_unfinished_runs(request: Request) -> list[BlockedRun]:
@@ -148,7 +148,7 @@ def cancel_freeze(request: Request, freeze_id: str) -> HttpResponse:
     """Cancel one's own freeze before it starts."""
     freeze = _get_freeze_or_404(request, freeze_id)
     require_recent_sign_in(request, next_url=reverse("freezes:list"))
-    lifting.cancel(freeze, by=request.person, reason=request.POST.get("reason", ""))
+    lifting.cancel_own_freeze(freeze, by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "Freeze cancelled.")
     return redirect("freezes:list")
 

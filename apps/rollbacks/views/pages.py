@@ -54,7 +54,7 @@ def rollback_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
 def progress_fragments(request: Request, pk: UUID) -> HttpResponse:
     """Return the stream's fragments for clients that poll."""
     run = get_minimal_rollback_or_404(request, pk)
-    return streams.poll(request, "rollback", run, visibility=get_visibility(request.person))
+    return streams.poll_incident(request, "rollback", run, visibility=get_visibility(request.person))
 
 
 @require_GET

@@ -24,7 +24,7 @@ from apps.approvals.views.forms import read_submitted_vote
 from apps.deployments.models.live_sources import list_crashing_processes
 from apps.health.samples.readings import Readings, get_readings
 from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import focus_on
+from apps.incidents.impact.scope import focus_on_environment
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.people.sign_in.allauth_adapter import get_next_url
@@ -202,7 +202,7 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
 
 
 def _find_hotfix(rollback: Rollback, person: Person) -> Remedy | None:
-    remedies = list_remedies(focus_on(rollback.incident, rollback.environment), person)
+    remedies = list_remedies(focus_on_environment(rollback.incident, rollback.environment), person)
     return next((remedy for remedy in remedies if remedy.kind == EffectKind.BUILD), None)
 
 

@@ -102,7 +102,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
         )
     revision = page.selected.playbook.published
     assert revision is not None
-    page.environment = host_polling.poll_now(page.environment)
+    page.environment = host_polling.poll_host_now(page.environment)
     proposal_input, draft = proposing.prepare(
         submission.incident,
         by=submission.person,

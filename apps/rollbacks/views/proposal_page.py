@@ -107,7 +107,7 @@ class ProposalPage:
     @property
     def incident(self) -> Incident:
         """A copy of the incident whose `environment` is the selected one."""
-        return scope.focus_on(self.submission.incident, self.environment)
+        return scope.focus_on_environment(self.submission.incident, self.environment)
 
     @property
     def _switch_heading(self) -> str:
@@ -330,7 +330,7 @@ def _assess_schema_compatibility(
 def _get_default_target_id(targets: list[candidates.Target], incident: Incident, kind: str) -> str:
     """Return the ID of the default target or, for a roll-forward, the first newer one not known to be bad."""
     if kind == "rollback":
-        default = candidates.select_for_proposal(targets)
+        default = candidates.select_proposal_target(targets)
         return str(default.deployment.pk) if default and may_be_default(incident, default.deployment) else ""
     live = incident.environment.live
     for target in targets:

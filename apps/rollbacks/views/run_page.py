@@ -19,7 +19,7 @@ from apps.deployments.models.services import Freeze, Pin
 from apps.deployments.scheduling.windows import find_window
 from apps.health.samples.readings import Readings, exceeds_threshold
 from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import focus_on
+from apps.incidents.impact.scope import focus_on_environment
 from apps.incidents.page.labels import get_label
 from apps.incidents.page.situation import get_recovery_deadline
 from apps.incidents.timeline.streams import get_audience_visibility
@@ -101,7 +101,9 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     """Return the parts of the run page's context that are the same for all viewers with this visibility."""
     rollback = run.rollback
     rolled_back_release = rollback.previous if rollback.kind == "rollback" else None
-    incident_in_environment = focus_on(rollback.incident, rollback.environment)  # an incident can affect several
+    incident_in_environment = focus_on_environment(
+        rollback.incident, rollback.environment
+    )  # an incident can affect several
     chart = build_chart(incident_in_environment, rolled_back_release, run=rollback)
     status = build_status_context(run, visibility, chart.readings)
     approval_card = status.get("approval_card") or _load_card(rollback)  # `status` has it only before approval
@@ -213,7 +215,7 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "fallback": find_fallback(rollback, run.plan, run.steps),
         "status_summary": _format_status_summary(run, blocker),
         "pin": _get_active_pin(rollback),
-        "effect": effectiveness.find_result(rollback),
+        "effect": effectiveness.find_effectiveness_event(rollback),
     }
     if failure:
         context["step_spec"] = run.plan["steps"][failure.step.position - 1]

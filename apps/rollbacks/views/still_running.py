@@ -77,7 +77,7 @@ def list_still_running(subject: Incident | Rollback, person: Person) -> list[sti
     elif subject.resolved_at:
         environment_filter = _match_running_reverted_code(subject.rollbacks.select_related("plan", "organisation"))
     else:
-        environment_filter = Q(service__in=scope.get_services(subject))
+        environment_filter = Q(service__in=scope.get_affected_services(subject))
     visibility = get_internal_visibility(person)
     environments = Environment.objects.filter(environment_filter, organisation_id=subject.organisation_id)
     return still_running.list_warnings(filter_by_visibility(environments, visibility), visibility)

@@ -46,7 +46,7 @@ def build_ballot(
     permission, _slot = approvals.resolve_voter_slot(person, approval_request, now=now)  # may the viewer vote?
     needs_no_approver = self_approval.needs_no_approvers(approval_request)
     if needs_no_approver:  # the button then starts the run instead of casting a vote
-        permission = self_approval.may_start(person, approval_request, now=now)
+        permission = self_approval.may_start_without_approvers(person, approval_request, now=now)
 
     required_count = len(approval_request.slots.all())  # one slot per required approval
     votes = approval_request.votes.all()

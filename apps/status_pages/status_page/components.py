@@ -88,7 +88,7 @@ def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UU
     incidents = get_unannounced_incidents([component.environment_id for component in components])
     environment_ids = set()
     for incident in incidents.prefetch_related("affected_environments"):
-        for affected in scope.list_affected(incident):
+        for affected in scope.list_affected_environments(incident):
             if affected.recovered_at is None:
                 environment_ids.add(affected.environment_id)
     return environment_ids

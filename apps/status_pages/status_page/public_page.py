@@ -245,7 +245,9 @@ def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], n
         ]
         public_since = _get_public_start(incident, impact_periods)
         timeline = list_entries(incident, updates, open_periods[incident.pk], public_since)
-        affected_on_page = [row for row in scope.list_affected(incident) if row.environment_id in component_names]
+        affected_on_page = [
+            row for row in scope.list_affected_environments(incident) if row.environment_id in component_names
+        ]
         names = {affected: component_names[affected.environment_id] for affected in affected_on_page}
         duplicates = incident.public_duplicates  # type: ignore[attr-defined]  # set by a Prefetch
         public_incidents.append(PublicIncident(names, incident, updates, timeline, duplicates, impact_periods))

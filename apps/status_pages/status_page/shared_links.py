@@ -59,7 +59,7 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
         )
     if expires_at is not None and expires_at <= timezone.now():
         raise InvalidInputError("The expiry time must be in the future.", field="expires_at")
-    scope.lock(incident)
+    scope.lock_incident(incident)
     if filter_active(Link.objects.filter(incident=incident)).count() >= MAX_ACTIVE_LINKS:
         raise ApplicationError(
             f"{incident.reference} has reached the limit of {MAX_ACTIVE_LINKS} active share links. Nothing "

@@ -53,11 +53,11 @@ def get_email_connection(organisation: Organisation) -> Connection | None:
 def enforce_ip_rate_limit(ip_address: str) -> None:
     """Count a subscription request from an IP address. Over the limit, raises before anything is stored."""
     key = f"subscribing:{hashlib.sha256(ip_address.encode()).hexdigest()}"
-    if attempt_counter.get_count(key) >= MAX_PER_IP:
+    if attempt_counter.get_attempt_count(key) >= MAX_PER_IP:
         raise _build_rate_limit_error(
             f"Too many subscription requests from your IP address (limit: {MAX_PER_IP} per hour)."
         )
-    attempt_counter.increment(key, RATE_LIMIT_WINDOW)
+    attempt_counter.count_attempt(key, RATE_LIMIT_WINDOW)
 
 
 @transaction.atomic

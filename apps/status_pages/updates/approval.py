@@ -86,7 +86,7 @@ def _evaluate_policy(
     incident: Incident, removed_environments: Sequence[Environment] = (), minimum: SubjectPolicy | None = None
 ) -> PolicyDecision:
     # Include the environments that the current user cannot see, whose rules still apply.
-    unfiltered_incident = scope.for_viewer(incident, FULL_VISIBILITY)
+    unfiltered_incident = scope.copy_for_viewer(incident, FULL_VISIBILITY)
     return evaluate_policy(
         incident.organisation_id,
         kind=KIND,
@@ -209,7 +209,7 @@ def withdraw(pending_update: PendingUpdate, *, by: Person) -> PendingUpdate:
             code="decided",
             state=approval_request.state,
         )
-    lifecycle.void(approval_request, by=by, reason="withdrawn by its author")
+    lifecycle.void_request(approval_request, by=by, reason="withdrawn by its author")
     return PendingUpdate.objects.select_related("incident", "author", "approval_request").get(pk=pending_update.pk)
 
 

@@ -172,7 +172,7 @@ def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_r
     """
     assert duplicate.merged_at is not None
     own = list_milestones(duplicate, include_runs=include_runs)
-    inherited = list_milestones(scope.for_viewer(survivor, duplicate.viewer_visibility), include_runs=include_runs)
+    inherited = list_milestones(scope.copy_for_viewer(survivor, duplicate.viewer_visibility), include_runs=include_runs)
     milestones = [milestone for milestone in own if milestone.name not in RESOLUTIONS]
     milestones.append(Milestone(number=0, name="merged", created_at=duplicate.merged_at))
     milestones += [milestone for milestone in inherited if milestone.created_at >= duplicate.merged_at]

@@ -48,7 +48,7 @@ class DeliveryState:
     since: str = ""
 
 
-def deliver_pending(post: PostFunction) -> int:
+def deliver_pending_anchors(post: PostFunction) -> int:
     """Send each webhook its undelivered anchors, line by line, and return the number delivered.
 
     `post(url, line)` raises DeliveryError on failure. A webhook locked by another worker is skipped.

@@ -39,7 +39,7 @@ class ExportedOrganisation(Protocol):
     time_zone: str
 
 
-def iter_lines(
+def iter_export_lines(
     organisation: ExportedOrganisation, since: datetime | None = None, until: datetime | None = None
 ) -> Iterator[str]:
     """Stream the audit log from `since` (inclusive) to `until` (exclusive): a header, then one line per entry.

@@ -63,7 +63,7 @@ class BearerAuth(HttpBearer):
         untyped_request.actor = api_token.person or _build_service_account(api_token)
         row_security.set_tenant(api_token.organisation_id)
         if api_token.person is not None:
-            mfa_policy.may_proceed(api_token.person).raise_if_denied()
+            mfa_policy.may_proceed_under_mfa_policy(api_token.person).raise_if_denied()
 
         # `is_read_only` marks an endpoint that uses POST but changes nothing.
         is_write = request.method not in SAFE_METHODS and not self.is_read_only

@@ -38,7 +38,7 @@ def authenticate(raw_token: str, request: HttpRequest, *, for_scim: bool = False
         return None
 
     guess_counter_key = f"wrong-secrets:{prefix}:{rate_limits.get_client_ip(request)}"
-    if attempt_counter.get_count(guess_counter_key) >= MAX_GUESSES:
+    if attempt_counter.get_attempt_count(guess_counter_key) >= MAX_GUESSES:
         raise _build_rate_limit_error(
             GUESS_WINDOW, "Too many failed authentication attempts for this token from your IP address."
         )
@@ -48,7 +48,7 @@ def authenticate(raw_token: str, request: HttpRequest, *, for_scim: bool = False
         return token if is_valid(token) and is_expected_type else None
 
     # The token exists but the secret is wrong. Count that against the token's and the IP address's limits.
-    attempt_counter.increment(guess_counter_key, GUESS_WINDOW)
+    attempt_counter.count_attempt(guess_counter_key, GUESS_WINDOW)
     _count_failure(request)
     return None
 
@@ -98,7 +98,7 @@ def _find_by_prefix(prefix: str) -> Token | None:
 
 def _count_failure(request: HttpRequest) -> None:
     client_ip = rate_limits.get_client_ip(request)
-    failure_count = attempt_counter.increment(f"failed-tokens:{client_ip}", RATE_LIMIT_WINDOW)
+    failure_count = attempt_counter.count_attempt(f"failed-tokens:{client_ip}", RATE_LIMIT_WINDOW)
     if failure_count > MAX_FAILURES_PER_WINDOW:
         raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many requests with invalid tokens.")
 

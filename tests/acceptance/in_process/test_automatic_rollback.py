@@ -22,7 +22,7 @@ def test_built_in_playbook_rolls_back_a_failed_release_after_one_request_and_one
     world.vercel.live = GOOD_RELEASE
     world.connect("hosting")
     world.register(GOOD_RELEASE, 120, good=True)
-    host_polling.poll_now(Environment.objects.get())
+    host_polling.poll_host_now(Environment.objects.get())
     body = {"service": world.slug, "environment": "production", "pre_approval": {}}
     monitor = people.commander.post("/monitors", body).expect_status(201)
     assert (monitor["triggers"], monitor["is_monitoring"]) == ([], False)
@@ -37,7 +37,7 @@ def test_built_in_playbook_rolls_back_a_failed_release_after_one_request_and_one
     world.vercel.created_ms[BAD_RELEASE] = int(start.timestamp() * 1000)
     world.vercel.live = BAD_RELEASE
     world.register(BAD_RELEASE, 0)
-    host_polling.poll_now(Environment.objects.get())
+    host_polling.poll_host_now(Environment.objects.get())
     for seconds in range(0, 180, 15):
         with frozen_at(start + timedelta(seconds=seconds)):
             polling.check_due_releases()

@@ -55,9 +55,9 @@ def production(scenario: Scenario, shop: Shop, serve: Serve) -> Scenario:
 
 def test_builtin_playbook_rolls_back_and_kubectl_undo_is_detected(production: Scenario, shop: Shop) -> None:
     # Import revision 1 from the cluster as the rollback target.
-    environment = host_polling.poll_now(production.environment)
+    environment = host_polling.poll_host_now(production.environment)
     assert (environment.live.version, environment.live.reference) == ("2.31.0", "2")
-    offer = hosted_releases.list_importable(environment)
+    offer = hosted_releases.list_importable_releases(environment)
     assert [release.version for release in offer.releases] == ["2.30.4"]
     (target,) = hosted_releases.import_releases(environment, ["1"], by=production.rae)
     production.incident.refresh_from_db()
@@ -69,10 +69,10 @@ def test_builtin_playbook_rolls_back_and_kubectl_undo_is_detected(production: Sc
     run = production.run(production.approve(production.propose(playbook_yaml, target=target)))
     assert run.state == "succeeded", [(step.name, step.state, step.message) for step in run.steps.all()]
     assert shop.get_image() == GOOD_IMAGE
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
     assert environment.live == target, "a renumbered revision is still the same release"
 
     # The next poll detects a change made outside the portal.
     shop.kubectl("rollout", "undo", "deployment/web")
     shop.wait_for_rollout()
-    assert host_polling.poll_now(environment).live.version == "2.31.0"
+    assert host_polling.poll_host_now(environment).live.version == "2.31.0"

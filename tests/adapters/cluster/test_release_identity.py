@@ -90,7 +90,7 @@ def test_moved_tag_is_pinned_and_recreated_workload_inherits_nothing(scenario: S
     shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     live = poll_live(scenario)
     assert (live.reference, live.version, live.good, live.rolled_back_by) == ("2", "2.31.0", None, "")
-    host_polling.poll_now(scenario.incident.environment)  # as every proposal does
+    host_polling.poll_host_now(scenario.incident.environment)  # as every proposal does
     with pytest.raises(InvalidInputError) as error:
         scenario.propose(PLAYBOOK.replace("revision-rollback", "second"), target=Deployment.objects.get(pk=good.pk))
     assert error.value.code == "target_gone"

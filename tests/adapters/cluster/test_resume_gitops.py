@@ -39,7 +39,7 @@ PLAYBOOK = (
 
 
 def poll_and_list_offers(scenario: Scenario) -> list[str]:
-    host_polling.poll_now(scenario.environment)
+    host_polling.poll_host_now(scenario.environment)
     scenario.incident.refresh_from_db()
     return [playbook.slug for playbook, _ in list_available(scenario.incident, "forward")]
 

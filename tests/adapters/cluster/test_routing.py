@@ -49,12 +49,12 @@ def test_rollback_through_a_runner_needs_no_token_in_the_portal(
         settings=shop.access.settings,
         runner=runner.pk,
     )
-    connection = lifecycle.check(connection, by=SYSTEM)
+    connection = lifecycle.run_connection_check(connection, by=SYSTEM)
     assert connection.check_ok, connection.findings
     deployment_lifecycle.change_environment(
         scenario.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
     )
-    environment = host_polling.poll_now(scenario.environment)
+    environment = host_polling.poll_host_now(scenario.environment)
     (target,) = hosted_releases.import_releases(environment, ["1"], by=scenario.rae)
     scenario.incident.refresh_from_db()
     scenario.waits = True
@@ -63,7 +63,7 @@ def test_rollback_through_a_runner_needs_no_token_in_the_portal(
 
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
     assert shop.get_image() == GOOD_IMAGE
-    assert host_polling.poll_now(environment).live == target
+    assert host_polling.poll_host_now(environment).live == target
     event_count = Event.objects.count()
-    host_polling.poll_now(environment)
+    host_polling.poll_host_now(environment)
     assert (Event.objects.count(), RunnerJob.objects.count()) == (event_count, 0), "requests must leave nothing behind"

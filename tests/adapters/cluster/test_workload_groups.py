@@ -91,7 +91,7 @@ def assert_next_apply_succeeds(shop: Shop, names: tuple[str, ...] = MEMBERS) -> 
 
 def propose(scenario: Scenario, target: Deployment, playbook: str = PLAYBOOK) -> Rollback:
     """Poll first, as the proposal views do. A playbook can be published only once, so each gets a comment."""
-    host_polling.poll_now(poll(scenario))
+    host_polling.poll_host_now(poll(scenario))
     scenario.incident.refresh_from_db()
     return scenario.propose(f"{playbook}\n# {Rollback.objects.count()}\n", target=target)
 

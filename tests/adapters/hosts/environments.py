@@ -27,4 +27,4 @@ def create_hosted_environment(organisation: Organisation, driver: HostDriver, **
         environment=environment, reference=references[GOOD_VERSION], version=GOOD_VERSION, hours_ago=6, good=True
     )
     DeploymentFactory(environment=environment, reference=references[BAD_VERSION], version=BAD_VERSION)
-    return host_polling.poll_now(environment)
+    return host_polling.poll_host_now(environment)

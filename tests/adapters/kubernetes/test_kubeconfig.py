@@ -81,7 +81,7 @@ def test_damaged_file_is_imported_or_rejected_without_quoting_the_token(start: i
 @pytest.mark.django_db
 def test_kubeconfig_is_not_stored_and_must_match_the_connection(allow_loopback: None) -> None:
     text = KUBECONFIG.replace("eu.example", "127.0.0.1:6443")
-    connection = lifecycle.connect(
+    connection = lifecycle.add_connection(
         OrganisationFactory(),
         by=SYSTEM,
         name="EU",

@@ -152,15 +152,17 @@ def test_pod_service_account_is_not_shared_between_organisations(
     common_args = {"by": SYSTEM, "provider": "kubernetes", "settings": {"namespace": "shop", "workload": "web"}}
     # With a single organisation, a connection without credentials is allowed.
     team = OrganisationFactory()
-    connection = lifecycle.connect(team, name="Ours", **common_args)
+    connection = lifecycle.add_connection(team, name="Ours", **common_args)
     # Once a second organisation exists, every way to use the pod's service account is rejected.
     other_team = OrganisationFactory()
     error_message = "service account cannot be used when the installation has multiple organisations"
     with pytest.raises(InvalidInputError, match=error_message):
-        lifecycle.connect(other_team, name="Theirs", **common_args)
+        lifecycle.add_connection(other_team, name="Theirs", **common_args)
     with pytest.raises(InvalidInputError, match=error_message):
         lifecycle.update(connection, by=SYSTEM, settings={"namespace": "kube-system", "workload": "web"})
-    other_connection = lifecycle.connect(other_team, name="Theirs", credentials={"token": "their own"}, **common_args)
+    other_connection = lifecycle.add_connection(
+        other_team, name="Theirs", credentials={"token": "their own"}, **common_args
+    )
     with pytest.raises(InvalidInputError, match=error_message):
         lifecycle.replace_credentials(other_connection, by=SYSTEM, credentials={})
 

@@ -41,7 +41,9 @@ def propose(scenario: Scenario, shop: Shop) -> Rollback:
     lifecycle.change_environment(
         scenario.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
     )
-    (target,) = hosted_releases.import_releases(host_polling.poll_now(scenario.environment), ["1"], by=scenario.rae)
+    (target,) = hosted_releases.import_releases(
+        host_polling.poll_host_now(scenario.environment), ["1"], by=scenario.rae
+    )
     scenario.incident.refresh_from_db()
     scenario.waits = True
     return scenario.propose(ONLY_HOSTING, target=target)

@@ -22,7 +22,7 @@ def hosted_environment(mavericks: Organisation, simulators: Simulators) -> Envir
     hosted.clear_cache()
     connection = ConnectionFactory(organisation=mavericks, simulators=simulators)
     service = ServiceFactory(organisation=mavericks, slug="portal")
-    return host_polling.poll_now(EnvironmentFactory(service=service, connections={"hosting": connection}))
+    return host_polling.poll_host_now(EnvironmentFactory(service=service, connections={"hosting": connection}))
 
 
 def poll_host(environment: Environment) -> Environment:

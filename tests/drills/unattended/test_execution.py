@@ -32,7 +32,7 @@ from tests.rollbacks.conftest import deploy_externally
 
 
 def assert_restored(scenario):
-    environment = host_polling.poll_now(scenario.environment)
+    environment = host_polling.poll_host_now(scenario.environment)
     assert (environment.live, environment.host_report["live"]) == (scenario.bad, scenario.bad.reference)
     assert environment.host_report["pinned"] == ""
     assert not Pin.objects.filter(lifted_at=None).exists()
@@ -155,11 +155,11 @@ def test_release_deployed_during_the_drill_is_not_replaced(scenario):
     drill = scenario.start_drill()
     run = scenario.run(Rollback.objects.get(), until=lambda run: run.steps.last().state == "running")
     deploy_externally(scenario, "v2.29.1")
-    host_polling.poll_now(run.environment)
+    host_polling.poll_host_now(run.environment)
     results.follow_running_drills()
     scenario.finish_drill(drill)
     assert Rollback.objects.get().state == "cancelled"
-    assert host_polling.poll_now(run.environment).live.version == "v2.29.1"
+    assert host_polling.poll_host_now(run.environment).live.version == "v2.29.1"
 
 
 def test_run_is_cancelled_if_production_starts_to_use_its_connection(scenario):

@@ -36,7 +36,7 @@ def revoke_runner(*, name: str) -> None:
 def _create_service(organisation: Organisation, commander: Person, name: str) -> str:
     service = deployments.create_service(organisation, by=SYSTEM, slug=name, name=name)
     runner = Runner.objects.get(name=name)
-    hosting = connections.connect(
+    hosting = connections.add_connection(
         organisation, by=SYSTEM, name=name, provider="script", settings={"target": "shop"}, runner=runner.pk
     )
     environment = deployments.create_environment(

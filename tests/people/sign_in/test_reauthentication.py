@@ -26,7 +26,7 @@ Action = tuple[str, dict[str, Any]]
 def object_ids(team: Organisation, ada: Person, rae: Person, sam: Person) -> dict[str, Any]:
     """IDs of the objects that the actions target."""
     create_production_environment(team)
-    freeze = deployments.freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Investigating")
+    freeze = deployments.start_freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Investigating")
     lifecycle.deactivate_person(sam, by=ada)
     return {"rae": rae.pk, "deactivated": sam.pk, "freeze": freeze.pk, "admin": ada.pk}
 

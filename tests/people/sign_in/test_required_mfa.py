@@ -25,7 +25,7 @@ MFA_SETUP_URL = "/profile/two-factor/"
 
 def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
     with pytest.raises(ApplicationError, match="Set up two-factor authentication in your own profile first"):
-        mfa_policy.set_required(ada.organisation, True, by=ada)
+        mfa_policy.set_mfa_required(ada.organisation, True, by=ada)
     browser = sign_in(ada)
     enrol_totp(browser)
     assert browser.post("/people/access/two-factor/", {"mfa_required": "yes"}).status_code == 302
@@ -36,7 +36,7 @@ def test_admin_needs_mfa_before_requiring_it(ada: Person) -> None:
 def test_privileged_user_without_mfa_is_redirected_to_setup(ada: Person, rae: Person, sam: Person) -> None:
     existing_session, token = sign_in(rae), TokenFactory(person=rae)
     enrol_totp(sign_in(ada))
-    mfa_policy.set_required(ada.organisation, True, by=ada)
+    mfa_policy.set_mfa_required(ada.organisation, True, by=ada)
     # Rae can approve, so her old session, new sessions and her token are all blocked.
     for browser in (existing_session, sign_in(rae)):
         assert browser.get("/incidents/?state=open")["Location"] == MFA_SETUP_URL

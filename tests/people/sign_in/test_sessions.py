@@ -40,7 +40,7 @@ def test_password_change_ends_other_sessions(ada: Person) -> None:
     assert change_password(browser, PASSWORD, "another horse, another staple").status_code == 302
     assert browser.get("/profile/").status_code == 200
     assert other_browser.get("/profile/").status_code == 302
-    assert len(sessions.list_active(ada.user)) == 1
+    assert len(sessions.list_active_sessions(ada.user)) == 1
     assert Event.objects.get(kind="person.password_changed").actor_name == "Ada Admin"
 
 

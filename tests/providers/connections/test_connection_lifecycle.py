@@ -43,7 +43,7 @@ def create_connection(team: Organisation, by: Person, **overrides: object) -> Co
         "settings": {"project_id": "prj_1"},
         "credentials": {"token": SECRET},
     }
-    return lifecycle.connect(team, by=by, **{**defaults, **overrides})
+    return lifecycle.add_connection(team, by=by, **{**defaults, **overrides})
 
 
 def test_credentials_are_encrypted_and_bound_to_their_connection(team: Organisation, ada: Person) -> None:
@@ -135,7 +135,7 @@ def test_base_url_is_required_if_provider_has_no_default(team: Organisation, ada
 def test_valid_account_passes_preflight(team: Organisation, ivo: Person, simulators: Simulators, slug: str) -> None:
     connection = ConnectionFactory(organisation=team, provider=slug, simulators=simulators)
 
-    checked_connection = lifecycle.check(connection, by=ivo)
+    checked_connection = lifecycle.run_connection_check(connection, by=ivo)
 
     assert checked_connection.check_ok, checked_connection.findings
     assert checked_connection.findings
@@ -147,7 +147,7 @@ def test_valid_account_passes_preflight(team: Organisation, ivo: Person, simulat
 def test_wrong_token_is_reported_as_finding(team: Organisation, ada: Person, simulators: Simulators) -> None:
     connection = ConnectionFactory(organisation=team, simulators=simulators, credentials={"token": "wrong"})
 
-    checked_connection = lifecycle.check(connection, by=ada)
+    checked_connection = lifecycle.run_connection_check(connection, by=ada)
 
     assert checked_connection.check_ok is False
     assert any(finding["level"] == "error" for finding in checked_connection.findings)
@@ -156,14 +156,14 @@ def test_wrong_token_is_reported_as_finding(team: Organisation, ada: Person, sim
 def test_unreachable_provider_is_reported_as_finding(team: Organisation, ada: Person) -> None:
     connection = create_connection(team, ada, base_url="http://127.0.0.1:1")
 
-    checked_connection = lifecycle.check(connection, by=ada)
+    checked_connection = lifecycle.run_connection_check(connection, by=ada)
 
     assert checked_connection.check_ok is False
     assert "Could not connect to Vercel at 127.0.0.1:1" in checked_connection.findings[0]["message"]
 
 
 def test_replacing_credentials_clears_findings(team: Organisation, ada: Person, simulators: Simulators) -> None:
-    connection = lifecycle.check(ConnectionFactory(organisation=team, simulators=simulators), by=ada)
+    connection = lifecycle.run_connection_check(ConnectionFactory(organisation=team, simulators=simulators), by=ada)
 
     replaced = lifecycle.replace_credentials(connection, by=ada, credentials={"token": "other"})
 
@@ -176,7 +176,7 @@ def test_missing_encryption_key_is_reported_as_finding(team: Organisation, ada: 
     # A valid key, but not the one that encrypted the credentials.
     settings.ENCRYPTION_KEYS = ["MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="]
 
-    checked_connection = lifecycle.check(connection, by=ada)
+    checked_connection = lifecycle.run_connection_check(connection, by=ada)
 
     assert "Could not decrypt" in checked_connection.findings[0]["message"]
 
@@ -185,4 +185,4 @@ def test_stakeholder_cannot_check_connection(team: Organisation, ada: Person) ->
     connection = create_connection(team, ada)
 
     with pytest.raises(ForbiddenError):
-        lifecycle.check(connection, by=PersonFactory(organisation=team, roles=["stakeholder"]))
+        lifecycle.run_connection_check(connection, by=PersonFactory(organisation=team, roles=["stakeholder"]))

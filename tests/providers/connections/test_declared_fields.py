@@ -45,7 +45,7 @@ def ada(team: Organisation) -> Person:
 
 
 def create_connection(team: Organisation, by: Person, **settings: Any) -> Connection:
-    return lifecycle.connect(
+    return lifecycle.add_connection(
         team,
         by=by,
         provider="foreign",
@@ -140,7 +140,7 @@ def submit_connection_form(client: Client, base_url: str) -> None:
 
 def test_nested_json_setting_survives_the_edit_form(team: Organisation, ada: Person) -> None:
     values = {"Components": ["Web"], "Time tracking": {"originalEstimate": "1h"}, "Story points": 3}
-    connection = lifecycle.connect(
+    connection = lifecycle.add_connection(
         team,
         by=ada,
         provider="jira",

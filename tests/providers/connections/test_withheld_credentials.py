@@ -102,14 +102,14 @@ def test_new_server_receives_nothing_until_a_second_user_approves(admin, approve
     server = serve(respond_with(200, {}))
     body = patch(admin, connection, base_url=server.url)
     assert (body["base_url"], len(body["waits_for"])) == (server.url, 1)
-    findings = lifecycle.check(connection, by=admin).findings
+    findings = lifecycle.run_connection_check(connection, by=admin).findings
     assert findings == [{"level": "error", "message": body["withheld_reason"], "code": "credentials-withheld"}]
     assert server.requests == []
     assert ApprovalRequest.objects.get().rule_reason == f"URL: {server.url}"
 
     decide(approver)
     assert Connection.objects.get().findings == []
-    assert lifecycle.check(connection, by=admin).check_ok
+    assert lifecycle.run_connection_check(connection, by=admin).check_ok
     assert "old-secret" in str(server.requests)
     kinds = set(Event.objects.values_list("kind", flat=True))
     assert {"connection.credentials_withheld", "connection.credentials_released"} <= kinds
@@ -372,7 +372,7 @@ def connect_cluster(admin, monkeypatch):
     def create(base_url, credentials=FEDERATED):
         fields = {"settings": {"namespace": "shop", "workload": "deployment/web"}, "credentials": credentials}
         name = f"Cluster {Connection.objects.count()}"
-        return lifecycle.connect(
+        return lifecycle.add_connection(
             admin.organisation, by=admin, name=name, provider="kubernetes", base_url=base_url, **fields
         )
 

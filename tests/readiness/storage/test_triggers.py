@@ -191,7 +191,7 @@ def test_flapping_host_records_its_first_and_its_last_change(hosted, provider_si
     def poll(status=None):
         if status:
             provider_simulators.inject_fault("status", slug="vercel", reads=True, status=status, times=1)
-        assert bool(host_polling.poll_now(hosted).host_report.get("problem")) == bool(status)
+        assert bool(host_polling.poll_host_now(hosted).host_report.get("problem")) == bool(status)
         is_requested = consume() == {hosted}
         checking.run_check(hosted)
         return is_requested

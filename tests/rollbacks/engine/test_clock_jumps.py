@@ -71,11 +71,11 @@ def test_clock_skew_on_one_machine_does_not_block_others(scenario: Scenario) -> 
         assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
     host.clear_cache()
     deploy_externally(scenario, "v2.30.4")
-    assert host_polling.poll_now(scenario.environment).live == scenario.bad, (
+    assert host_polling.poll_host_now(scenario.environment).live == scenario.bad, (
         "the first poll is ignored because it may predate the future-dated observation"
     )
     scenario.environment.refresh_from_db()
-    assert host_polling.poll_now(scenario.environment).live == scenario.good
+    assert host_polling.poll_host_now(scenario.environment).live == scenario.good
     for timestamp in (
         scenario.environment.next_poll_at,
         scenario.environment.probes.get().next_at,

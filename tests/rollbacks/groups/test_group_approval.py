@@ -103,7 +103,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
     old_hash = group.plan_hash
     fleet.vote(group, fleet.ava)
     fleet.deploy_externally(fleet.us, 1)
-    host_polling.poll_now(fleet.us)
+    host_polling.poll_host_now(fleet.us)
     with pytest.raises(approvals.StaleRequestError):
         fleet.vote(group, fleet.cleo)
     member = get_member(group, fleet.us)
@@ -120,7 +120,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
 
 def test_withdrawn_request_withdraws_the_others_and_the_group_expires(fleet):
     group = fleet.propose()
-    approvals.void(get_member(group, fleet.eu).approval_request, by=SYSTEM, reason="a rule changed")
+    approvals.void_request(get_member(group, fleet.eu).approval_request, by=SYSTEM, reason="a rule changed")
     with pytest.raises(ApplicationError) as error:
         fleet.vote(group, fleet.ava)
     assert error.value.code == "decided"

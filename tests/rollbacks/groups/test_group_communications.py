@@ -83,11 +83,11 @@ def test_each_approver_of_any_member_is_notified_once(fleet: Fleet, chat: Connec
     assert count_by_recipient("asked:") == everyone_once
     assert get_gauges()["portal_approval_requests", "rollback.start"] == 1
 
-    reminders.remind(get_member(group, fleet.web).approval_request, by=fleet.rae)
+    reminders.remind_approvers(get_member(group, fleet.web).approval_request, by=fleet.rae)
     consume_events()
     assert count_by_recipient("asked-again:") == everyone_once
     with pytest.raises(ApplicationError) as error:
-        reminders.remind(get_member(group, fleet.eu).approval_request, by=fleet.rae)
+        reminders.remind_approvers(get_member(group, fleet.eu).approval_request, by=fleet.rae)
     assert error.value.status == 429
 
     group.joint_approval.requests.update(due_at=timezone.now())

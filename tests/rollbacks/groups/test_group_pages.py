@@ -170,7 +170,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     )
 
     fleet.deploy_externally(fleet.us, 1)
-    host_polling.poll_now(fleet.us)
+    host_polling.poll_host_now(fleet.us)
     assert b"data-stale-plans" in get_page(browser, url).content
     response = sign_in(fleet.cleo).post(f"{url}approval/", vote)
     assert (response.status_code, [run.environment for run, _ in response.context["changes"]]) == (409, [fleet.us])
@@ -246,7 +246,7 @@ def test_members_outside_the_viewers_access_are_only_counted(fleet, permission_c
     set_grant(role, fleet.eu.service, permission_codes=permission_codes, by=SYSTEM)
     browser = sign_in(PersonFactory(organisation=fleet.organisation, roles=[role.slug]))
     group = fleet.approve(fleet.propose())
-    deployments.freeze(
+    deployments.start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.web, reason="Secret"
     )
     for suffix in ("", "progress/", "controls/"):

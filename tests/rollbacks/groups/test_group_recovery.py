@@ -100,7 +100,7 @@ def test_stale_group_leaves_a_monitoring_run_alone(fleet):
         fleet.propose([fleet.web], [fleet.eu, MemberRequest(fleet.us, fleet.revision, "v1.1.0", reason="Known good")])
     )
     fleet.deploy_externally(fleet.eu)
-    host_polling.poll_now(fleet.eu)
+    host_polling.poll_host_now(fleet.eu)
     runs.update(pause_requested=False)
     assert (fleet.run(group).state, runs.get().state) == ("cancelled", "running")
 

@@ -114,7 +114,7 @@ def test_queued_group_is_cancelled_if_any_environment_changed(fleet):
     single_run = approve_single_run(fleet, fleet.us)
     fleet.approve(group)
     fleet.deploy_externally(fleet.eu)
-    host_polling.poll_now(fleet.eu)
+    host_polling.poll_host_now(fleet.eu)
     lifecycle.cancel(single_run, by=fleet.rae, reason="The group covers it")
     loop.advance(single_run.pk)
     assert (fleet.run(group).state, get_states(group), fleet.list_changed()) == ("cancelled", ["cancelled"] * 3, [])
@@ -131,7 +131,7 @@ def test_reserved_environment_admits_no_other_run(fleet, blocked_group):
 def test_member_that_changed_before_its_stage_is_not_rolled_back(fleet):
     group = fleet.approve(fleet.propose())
     fleet.deploy_externally(fleet.us, 1)
-    host_polling.poll_now(fleet.us)
+    host_polling.poll_host_now(fleet.us)
     assert (fleet.run(group).state, get_states(group)) == ("failed", ["succeeded", "succeeded", "cancelled"])
     assert fleet.list_changed() == ["web", "eu"]
 

@@ -72,7 +72,7 @@ def get_page(scenario: Scenario, rollback: Rollback, name: str = "detail") -> st
 
 
 def test_commits_are_fetched_once_in_background_and_shown_everywhere(scenario: Scenario) -> None:
-    host_polling.poll_now(scenario.environment)
+    host_polling.poll_host_now(scenario.environment)
     rollback = scenario.propose(ONLY_HOSTING)
     poll_url = reverse("rollbacks:code_changes", args=[rollback.pk])
     assert (get_changes(rollback)["status"], Comparison.objects.exists()) == ("loading", False)

@@ -34,7 +34,7 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     draft = revisions.create_draft(scenario.organisation, by=author, content=DRAFT_PLAYBOOK)
     initial_counts = (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
-    result = dry_run.simulate(draft, scenario.incident, by=author)
+    result = dry_run.simulate_playbook(draft, scenario.incident, by=author)
     assert result.error == ""
     assert [row["name"] for row in result.rows] == [step.name for step in finished_run.steps.all()]
     assert result.plan["left_out"][0]["name"] == "Look at the data"
@@ -70,7 +70,7 @@ def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = PLAYBOOK.replace('cache.delete_prefix, with: {prefix: "share:"}', "database.restore, with: {}")
     draft = revisions.create_draft(scenario.organisation, by=author, content=text)
-    assert "connection with the database role" in dry_run.simulate(draft, scenario.incident, by=author).error
+    assert "connection with the database role" in dry_run.simulate_playbook(draft, scenario.incident, by=author).error
 
 
 def test_dry_run_reports_follow_up_check_without_a_connection(scenario: Any) -> None:
@@ -85,7 +85,7 @@ def test_dry_run_reports_invalid_input_default(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = f"{PLAYBOOK}inputs: {{share: {{title: Share, kind: number, default: about 5}}}}\n"
     draft = revisions.create_draft(scenario.organisation, by=author, content=text)
-    assert "Enter a number" in dry_run.simulate(draft, scenario.incident, by=author).error
+    assert "Enter a number" in dry_run.simulate_playbook(draft, scenario.incident, by=author).error
 
 
 BLOCKED_PLAYBOOK = (

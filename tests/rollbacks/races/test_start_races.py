@@ -89,7 +89,7 @@ def test_only_one_of_fifty_concurrent_starts_succeeds(racer_pool: RacePool, prop
 def force_replan(rollback: Rollback, number: int) -> None:
     """Replace the plan and its approval request, bypassing application checks, and log it."""
     rollback = Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
-    questions.void(rollback.approval_request, by=SYSTEM, reason="x")
+    questions.void_request(rollback.approval_request, by=SYSTEM, reason="x")
     clone = clone_rollback(rollback, number, TWO_APPROVER_RULE)
     Rollback.objects.filter(pk=rollback.pk).update(
         plan=clone.plan, approval_request=clone.approval_request, plan_hash=clone.plan_hash

@@ -78,10 +78,10 @@ def test_concurrent_skip_requests_create_one_approval_request(scenario: Scenario
 
 
 def test_concurrent_reminders_notify_once(scenario: Scenario) -> None:
-    from apps.approvals.requests.reminders import remind
+    from apps.approvals.requests.reminders import remind_approvers
     from apps.timeline.models import Event
 
     rollback = scenario.propose()
-    outcomes = run_concurrently(*[lambda: remind(rollback.approval_request, by=scenario.rae)] * ROUNDS)
+    outcomes = run_concurrently(*[lambda: remind_approvers(rollback.approval_request, by=scenario.rae)] * ROUNDS)
     assert sum(isinstance(outcome, ApplicationError) for outcome in outcomes) == ROUNDS - 1
     assert Event.objects.filter(kind="question.asked_again").count() == 1

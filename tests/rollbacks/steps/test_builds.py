@@ -83,7 +83,7 @@ def _connect_github(scenario: Scenario) -> None:
 def poll(scenario: Scenario) -> None:
     host.clear_cache()
     scenario.environment.refresh_from_db()
-    scenario.environment = host_polling.poll_now(scenario.environment)
+    scenario.environment = host_polling.poll_host_now(scenario.environment)
 
 
 def complete_manual_step(scenario: Scenario, run: Rollback, position: int) -> None:

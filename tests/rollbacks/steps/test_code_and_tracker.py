@@ -126,7 +126,7 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     assert get_effects(rollback).result == "Revert #47 (completed, not verified)", "nobody saw its deployment"
     github_scenario.outside.advance(120)
     hosted.clear_cache()
-    live = host_polling.poll_now(github_scenario.environment).live
+    live = host_polling.poll_host_now(github_scenario.environment).live
     assert live is not None
     assert (live.version, live.discovered) == ("v2.30.5", True), "the revert is deployed as a new release"
     event = Event.objects.filter(kind__startswith="deployment.").latest("id")

@@ -160,7 +160,7 @@ def test_undo_restores_a_traffic_split(simulators: Simulators, slug: str, good_p
     hosted = HostedIncident(slug, simulators)
     hosted.driver.control("split", version=GOOD_VERSION, percent=good_percent)
     hosted.driver.finish_rollout()
-    live_before = host_polling.poll_now(hosted.incident.environment).live
+    live_before = host_polling.poll_host_now(hosted.incident.environment).live
     traffic = hosted.driver.report()["serving"]
 
     run = hosted.finish(hosted.propose(SWITCH, FAILING_CHECK), timedelta(seconds=30))
@@ -168,4 +168,4 @@ def test_undo_restores_a_traffic_split(simulators: Simulators, slug: str, good_p
     assert hosted.driver.report()["serving"] == traffic
     assert run.environment.live == live_before
     assert not run.environment.pins.filter(lifted_at=None).exists()
-    assert host_polling.poll_now(run.environment).live == live_before
+    assert host_polling.poll_host_now(run.environment).live == live_before

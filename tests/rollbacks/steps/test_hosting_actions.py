@@ -94,7 +94,7 @@ def test_rollback_is_sent_to_end_rolling_release(scenario: Any) -> None:
 def test_rolling_release_without_traffic_is_rolled_back_to_serving_release(scenario: Any) -> None:
     deploy_externally(scenario, scenario.good.version)
     scenario.outside.update_settings("vercel", rolling_release={"deployment": scenario.bad.reference, "percent": 0})
-    scenario.incident.environment = host_polling.poll_now(scenario.environment)
+    scenario.incident.environment = host_polling.poll_host_now(scenario.environment)
     assert (scenario.incident.environment.live, scenario.incident.environment.stuck_release) == (scenario.good, None)
 
     rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))

@@ -78,7 +78,7 @@ def test_instant_rollback_and_roll_forward(host: Host, simulators: Simulators, c
 
     run = run_playbook(incident, "instant-rollback", GOOD_VERSION, commander, approver, simulators)
     assert not run.steps.filter(action="drain_release").exists()
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
     assert driver.get_served_versions() == {environment.live.version} == {GOOD_VERSION}
     assert environment.pins.get(lifted_at=None).holds is host.provider.pins
 
@@ -91,10 +91,10 @@ def test_instant_rollback_and_roll_forward(host: Host, simulators: Simulators, c
     if driver.get_served_versions() == {FIXED_VERSION}:  # the fix is already live, so roll back once more
         driver.control("switch", version=GOOD_VERSION)
         driver.finish_rollout()
-    host_polling.poll_now(environment)
+    host_polling.poll_host_now(environment)
 
     run_playbook(incident, "go-forward", FIXED_VERSION, commander, approver, simulators)
-    environment = host_polling.poll_now(environment)
+    environment = host_polling.poll_host_now(environment)
     assert driver.get_served_versions() == {environment.live.version} == {FIXED_VERSION}
     assert not driver.report()["held"]
     assert not environment.pins.filter(lifted_at=None).exists()

@@ -122,7 +122,7 @@ def test_release_stays_blocked_unless_the_same_failure_continues(scenario, run, 
     if after is not None:
         probe(run, 0, 400, failing=after)
     assert assess(run) is helped
-    assert effectiveness.find_result(run)
+    assert effectiveness.find_effectiveness_event(run)
     assert not passes_gate(scenario)
 
 

@@ -13,7 +13,7 @@ from pydantic import Field
 from apps.accounts.permissions.actors import Principal
 from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.joint_votes import is_satisfied
+from apps.approvals.requests.joint_votes import is_request_satisfied
 from apps.approvals.voters.voters import list_open_slots
 from apps.deployments.models.services import Environment
 from apps.releases.tracking.live_status import get_live_status
@@ -85,7 +85,7 @@ class RollbackGroupMember(RollbackSummaryResponse):
             risks=approval_request.risks,
             approval_request=approval_request.pk,
             # A request with enough votes can still be open, because the group's requests are decided together.
-            is_approved=approval_request.state in {"open", "granted"} and is_satisfied(approval_request),
+            is_approved=approval_request.state in {"open", "granted"} and is_request_satisfied(approval_request),
         )
 
 
@@ -130,7 +130,7 @@ class RollbackGroupApprovals(AliasedSchema):
             for vote in vote_by_person.values()
         ]
 
-        pending = [request for request in requests if request.state == "open" and not is_satisfied(request)]
+        pending = [request for request in requests if request.state == "open" and not is_request_satisfied(request)]
         missing_roles = []
         for request in pending:
             for slot in list_open_slots(request):  # a slot is one required vote, which any of its roles may cast

@@ -13,7 +13,7 @@ from apps.incidents.impact import scope
 from apps.incidents.models.incidents import Incident
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.models import Playbook
-from apps.releases.targets.candidates import Target, list_targets, select_for_proposal
+from apps.releases.targets.candidates import Target, list_targets, select_proposal_target
 from apps.releases.targets.identifiers import list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
@@ -65,7 +65,7 @@ class MemberForm(forms.Form):
         unfinished_run: Rollback | None = None,
     ) -> None:
         """Build one environment's row of the proposal form. `values` are its field values, without the form prefix."""
-        self.incident = scope.focus_on(incident, environment)
+        self.incident = scope.focus_on_environment(incident, environment)
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
@@ -171,7 +171,7 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
-        default = select_for_proposal(self.targets)
+        default = select_proposal_target(self.targets)
         if default and not may_be_default(self.incident, default.deployment):
             default = None
         input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}

@@ -43,7 +43,7 @@ def group_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
 @require_GET
 def group_progress(request: Request, pk: UUID) -> HttpResponse:
     """Return the stream's fragments for clients that poll."""
-    return streams.poll(request, TOPIC, get_first_member_or_404(request, pk))
+    return streams.poll_incident(request, TOPIC, get_first_member_or_404(request, pk))
 
 
 @require_GET

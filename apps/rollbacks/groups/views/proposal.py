@@ -154,7 +154,7 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
     """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
     if not may(preview.requester, SEE_INTERNAL, preview.environment):
         return []
-    suggestion = list_recent_changes(scope.focus_on(preview.incident, preview.environment)).suggestion
+    suggestion = list_recent_changes(scope.focus_on_environment(preview.incident, preview.environment)).suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 

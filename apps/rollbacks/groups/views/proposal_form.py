@@ -192,7 +192,7 @@ class GroupProposalForm:
         """Return the environment's playbooks, loaded once for environments that are alike."""
         key = (environment.service_id, environment.kind, environment.connected_roles)
         if key not in self._playbooks:
-            self._playbooks[key] = list_available(scope.focus_on(incident, environment), "rollback")
+            self._playbooks[key] = list_available(scope.focus_on_environment(incident, environment), "rollback")
         return self._playbooks[key]
 
 

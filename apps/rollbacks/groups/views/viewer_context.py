@@ -178,7 +178,7 @@ def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
         return "Approve"
     # The viewer only confirms plans that need no approvers. That starts the group, unless other requests are pending.
     other_requests = [run.approval_request for run in status.members if run.approval_request not in vote_scope.requests]
-    return "Start" if all(map(joint_votes.is_satisfied, other_requests)) else "Confirm"
+    return "Start" if all(map(joint_votes.is_request_satisfied, other_requests)) else "Confirm"
 
 
 def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
@@ -188,7 +188,7 @@ def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
         request = member.run.approval_request
         if request.state != ApprovalState.OPEN:
             continue
-        if self_approval.needs_no_approvers(request) or joint_votes.is_satisfied(request):
+        if self_approval.needs_no_approvers(request) or joint_votes.is_request_satisfied(request):
             continue
         required_roles = [slot.roles for slot in request.slots.all()]  # for each required vote, who may cast it
         requests_by_roles[repr(required_roles)] = request  # a list is not hashable

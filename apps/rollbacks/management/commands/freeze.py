@@ -43,7 +43,7 @@ class Command(BaseCommand):
                 clean_schedule(person.organisation, schedule, stops=frozen_activity, scope="all")
                 freeze = freeze_all(person.organisation, by=person, stops=frozen_activity, reason=reason)
             else:
-                freeze = lifecycle.freeze(
+                freeze = lifecycle.start_freeze(
                     person.organisation,
                     by=person,
                     stops=frozen_activity,

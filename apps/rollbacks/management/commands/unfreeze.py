@@ -10,7 +10,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.lifting import cancel, format_extent, lift_as_operator, select_occurrence
+from apps.deployments.freezes.lifting import cancel_own_freeze, format_lift_extent, lift_as_operator, select_occurrence
 from apps.deployments.models.freezes import FreezeState
 from apps.deployments.models.services import Freeze
 from apps.deployments.services import lifecycle
@@ -64,7 +64,7 @@ class Command(BaseCommand):
         for freeze in _select_freezes(person, options):
             with as_command_error():
                 if options["cancel"]:  # withdraws one's own freeze before it starts, which needs no approval
-                    cancel(freeze, by=person, reason=options["reason"])
+                    cancel_own_freeze(freeze, by=person, reason=options["reason"])
                     self.stdout.write(f"Cancelled the deployment freeze for {format_scope(freeze)} {freeze.schedule}.")
                 else:
                     self._lift_or_request(freeze, person, approver, options["reason"], series=options["series"])
@@ -85,7 +85,7 @@ class Command(BaseCommand):
         is_scheduled = freeze.starts_at is not None
         if is_scheduled:
             freeze.refresh_from_db(fields=["occurrence_to_lift"])  # requesting the lift sets it
-            freeze_label += f" ({format_extent(freeze, freeze.occurrence_to_lift)})"
+            freeze_label += f" ({format_lift_extent(freeze, freeze.occurrence_to_lift)})"
         if approver and is_scheduled:
             self.stdout.write(f"Lifted the freeze on {freeze_label}.")
         elif approver:

@@ -121,7 +121,7 @@ def _iter_lines(organisation: ExportedOrganisation, days: DateRange) -> Iterator
     zone = ZoneInfo(organisation.time_zone)
     since = datetime.combine(days.first, time(), zone) if days.first else None
     until = datetime.combine(days.last + timedelta(days=1), time(), zone) if days.last else None
-    return export.iter_lines(organisation, since, until)
+    return export.iter_export_lines(organisation, since, until)
 
 
 def _write_file(path: Path, organisations: list[ExportedOrganisation], days: DateRange) -> int:
