@@ -29,7 +29,7 @@ from apps.accounts.permission_codes import (
     PUBLISH_PLAYBOOKS,
     QUERY_DATABASES,
 )
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.discovery import Registry
 from apps.core.exceptions import ForbiddenError
 from apps.core.hooks import RequiredHook

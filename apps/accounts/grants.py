@@ -12,8 +12,13 @@ from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER, SCOPED_PERMISSIONS
-from apps.accounts.permissions.checks import ORGANISATION_LABEL, clear_permission_cache, get_permissions
-from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
+from apps.accounts.permissions import (
+    ENVIRONMENT_LABEL,
+    ORGANISATION_LABEL,
+    SERVICE_LABEL,
+    clear_permission_cache,
+    get_permissions,
+)
 from apps.accounts.standard_roles import STANDARD_ROLES
 from apps.core.exceptions import ForbiddenError
 from apps.timeline.audit_log import System

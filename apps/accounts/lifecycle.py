@@ -29,8 +29,7 @@ from apps.accounts.events import (
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleAssignment, User
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.checks import clear_permission_cache, may
+from apps.accounts.permissions import Actor, Principal, clear_permission_cache, may
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone

@@ -13,7 +13,7 @@ from typing import Any
 from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.checks import PermissionTarget, may
+from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy

@@ -21,8 +21,7 @@ from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import Actor, list_roles_with_permission
 from apps.approvals import events
 from apps.approvals.baseline.advancing import record_approved_changes
 from apps.approvals.baseline.binding import ACCESS_KINDS, Binding
@@ -41,7 +40,7 @@ from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.people.users.duplicate_accounts import (
+from apps.people.users import (
     COMMAND_HINT_MESSAGE,
     DISTINCTION_HINT_MESSAGE,
     find_link_duplicates,

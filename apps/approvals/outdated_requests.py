@@ -11,10 +11,11 @@ from uuid import UUID
 from django.db import OperationalError, connection, transaction
 from django.db.models import QuerySet
 
-from apps.accounts.authentication.sessions import CredentialRevocation
+from apps.accounts.authentication import CredentialRevocation
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
 from apps.approvals.rules.matching import Situation
 from apps.approvals.states import ApprovalState
@@ -49,7 +50,7 @@ def require_current_decision(policy_decision: PolicyDecision, organisation: Orga
     lock_rules_shared(organisation.pk)
     current_decision = evaluate_situation(organisation.pk, policy_decision.situation, policy_decision.subject_policy)
     if get_effective_terms(current_decision.as_plan()) != get_effective_terms(policy_decision.as_plan()):
-        raise approval_requests.StaleRequestError(
+        raise StaleRequestError(
             "An approval rule changed while you were submitting. The request was not created. Try again."
         )
 

@@ -1,14 +1,14 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.accounts.authentication.sessions import register_credential_revoker
+from apps.accounts.authentication import register_credential_revoker
 from apps.accounts.dual_control import ApprovalBackend, register_approval_backend, register_change_handler
 from apps.approvals import control_changes, outdated_requests, rule_lifecycle
 from apps.approvals.baseline import advancing, review
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.requests import lapsed_votes
-from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.approvals.requests.handlers import register_decision_handlers
 from apps.approvals.rules import needed_roles, procedures, standard_rules
-from apps.people.roles.staffing import register_role_requirements
+from apps.people.roles import register_role_requirements
 
 register_credential_revoker(outdated_requests.void_unverified_requests)
 

@@ -11,7 +11,7 @@ from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import Rule
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests

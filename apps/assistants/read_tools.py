@@ -13,40 +13,37 @@ from django.utils import timezone
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.assistants import references
 from apps.assistants.references import Arguments, EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import PAGE_SIZE, Fields, select_fields
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.api import incidents as incidents_api
-from apps.incidents.api.schemas import serialize_incident, serialize_summary
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment
+from apps.incidents import api
+from apps.incidents.api import serialize_incident, serialize_summary
+from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, can_see_internal
-from apps.incidents.timeline import streams
-from apps.playbooks.definition.effects import EffectKind
+from apps.incidents.timeline import build_timeline_item, get_audience, get_visible_events
+from apps.playbooks.definition import EffectKind
 from apps.playbooks.models import Revision
 from apps.playbooks.permissions import may_edit
 from apps.readiness.api import get_environment_readiness
 from apps.readiness.links import get_readiness_url
-from apps.releases.api import deployments as deployments_api
-from apps.releases.targets.candidates import resolve_target
-from apps.rollbacks.advice import dry_run
-from apps.rollbacks.api import rollbacks as rollbacks_api
-from apps.rollbacks.api.schemas.dry_runs import DryRunResponse
-from apps.rollbacks.api.schemas.rollbacks import RollbackBase
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.commits.code_changes import find_code_changes
-from apps.rollbacks.outcomes.commits.queue import request_comparison
+from apps.releases.api import DeploymentListing, get_deployment, list_deployments
+from apps.releases.targets import resolve_target
+from apps.rollbacks import api as rollback_api
+from apps.rollbacks import proposals
+from apps.rollbacks.advice import build_unsaved_incident, simulate_playbook
+from apps.rollbacks.api import DryRunResponse, RollbackBase
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import find_code_changes, request_comparison
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.proposals import declaration
 from apps.rollbacks.states import ComparisonStatus
 from apps.timeline.entries import MAX_SEQ
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.web import rest_api
 from apps.web.requests import Request
-from apps.web.search import api as search_api
-from apps.web.search.registry import ResultKind
+from apps.web.search import ResultKind, SearchParameters, get_search_results
 
 INCIDENT_FIELDS = ("reference", "title", "severity", "state", "service", "environment", "started_at", "html_url")
 INCIDENT_DETAILS = ("summary", "resolved_at", "externally_visible", "commander", "environments", "suspects")
@@ -108,8 +105,8 @@ def list_incidents(request: Request, arguments: IncidentListArguments) -> Fields
     """List incidents, newest first. By default, only those that are not resolved. P0 is the most severe."""
     state = None if arguments.state == "all" else arguments.state
     service = references.resolve_service(request, arguments.service).slug if arguments.service else None
-    listing = incidents_api.IncidentListing.model_validate({"state": state, "service": service})
-    page = incidents_api.list_incidents(_with_cursor(request, arguments.after), listing)
+    listing = api.IncidentListing.model_validate({"state": state, "service": service})
+    page = api.list_incidents(_with_cursor(request, arguments.after), listing)
     return {"incidents": [select_fields(item, INCIDENT_FIELDS) for item in page.items], "next": page.next}
 
 
@@ -119,8 +116,8 @@ def get_incident(request: Request, arguments: IncidentArguments) -> Fields:
     response = serialize_incident(request, incident)
     fields = select_fields(response, (*INCIDENT_FIELDS, *INCIDENT_DETAILS, "error_percent"))
     if can_see_internal(request.person, incident):
-        listing = rollbacks_api.RollbackListing.model_validate({"incident": str(incident.pk)})
-        page = rollbacks_api.list_rollbacks(_with_cursor(request, ""), listing)
+        listing = rollback_api.RollbackListing.model_validate({"incident": str(incident.pk)})
+        page = rollback_api.list_rollbacks(_with_cursor(request, ""), listing)
         fields["needs_confirmation"] = incident.needs_confirmation
         fields["rollbacks"] = [_select_with_target(item, ROLLBACK_FIELDS) for item in page.items]
     return fields
@@ -129,12 +126,12 @@ def get_incident(request: Request, arguments: IncidentArguments) -> Fields:
 def get_timeline(request: Request, arguments: TimelineArguments) -> Fields:
     """Read an incident's alerts, notes, updates, decisions and rollback progress, newest first."""
     incident = references.resolve_incident(request, arguments.incident)
-    audience = streams.get_audience(request.person, incident)
-    events = streams.get_visible_events(incident.pk, audience).exclude(kind__in=list_verbose_kinds())
+    audience = get_audience(request.person, incident)
+    events = get_visible_events(incident.pk, audience).exclude(kind__in=list_verbose_kinds())
     if arguments.before:
         events = events.filter(seq__lt=arguments.before)
     latest_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # the extra row shows that there is a next page
-    items = [streams.build_timeline_item(event) for event in latest_events[:PAGE_SIZE]]
+    items = [build_timeline_item(event) for event in latest_events[:PAGE_SIZE]]
     return {
         "events": [select_fields(item, EVENT_FIELDS) for item in items],
         "next": items[-1].seq if len(latest_events) > PAGE_SIZE else None,
@@ -144,16 +141,16 @@ def get_timeline(request: Request, arguments: TimelineArguments) -> Fields:
 
 def search(request: Request, arguments: SearchArguments) -> Fields:
     """Find incidents (also by their notes and post-mortems), rollbacks, services, releases, playbooks and users."""
-    parameters = search_api.SearchParameters.model_validate({"q": arguments.query, "kind": arguments.kind})
-    return dict(search_api.get_search_results(request, parameters))
+    parameters = SearchParameters.model_validate({"q": arguments.query, "kind": arguments.kind})
+    return dict(get_search_results(request, parameters))
 
 
 def list_releases(request: Request, arguments: ReleaseListArguments) -> Fields:
     """List an environment's releases, newest first, with which one is live and which are eligible rollback targets."""
     environment = references.resolve_environment(request, arguments.service, arguments.environment)
     filters = {"service": str(environment.service_id), "environment": str(environment.pk)}
-    listing = deployments_api.DeploymentListing.model_validate(filters)
-    page = deployments_api.list_deployments(_with_cursor(request, arguments.after), listing)
+    listing = DeploymentListing.model_validate(filters)
+    page = list_deployments(_with_cursor(request, arguments.after), listing)
     releases = [select_fields(item, RELEASE_FIELDS) for item in page.items]
     return {**_describe_environment(environment), "releases": releases, "next": page.next}
 
@@ -205,17 +202,15 @@ def dry_run_rollback(request: Request, arguments: DryRunArguments) -> Fields:
     if not may_edit(person):
         may_propose(person, environment).raise_if_denied()
     # Simulating a saved incident would replay its past, so use an unsaved one with the same severity and impact.
-    incident = dry_run.build_unsaved_incident(environment, by=person, now=timezone.now())
-    source_incident = declaration.select_incident([environment], by=person)  # a new one if none is open
+    incident = build_unsaved_incident(environment, by=person, now=timezone.now())
+    source_incident = proposals.select_incident([environment], by=person)  # a new one if none is open
     for field in (*RULE_FIELDS, "fallback_severity", "started_at"):
         setattr(incident, field, getattr(source_incident, field))
     revision = references.resolve_revision(incident, arguments.playbook)
     subject: Fields = {**_describe_environment(environment), "playbook": revision.playbook.slug}
     if not may_edit(person):
         return subject | _preview_proposal(request, incident, revision, arguments)
-    simulation = dry_run.simulate_playbook(
-        revision, incident, by=person, target=arguments.target, inputs=arguments.inputs
-    )
+    simulation = simulate_playbook(revision, incident, by=person, target=arguments.target, inputs=arguments.inputs)
     return {
         **subject,
         "losses": simulation.plan["losses"] if simulation.plan else None,
@@ -252,7 +247,7 @@ def get_rollback(request: Request, arguments: RollbackArguments) -> Fields:
 
 
 def describe_rollback(request: Request, rollback: Rollback) -> Fields:
-    response = rollbacks_api.get_rollback(request, str(rollback.pk))
+    response = rollback_api.get_rollback(request, str(rollback.pk))
     return {
         **_select_with_target(response, ROLLBACK_FIELDS + ROLLBACK_DETAILS),
         "approvals": {"state": rollback.approval_request.state, **select_fields(response.approvals, APPROVAL_FIELDS)},
@@ -261,7 +256,7 @@ def describe_rollback(request: Request, rollback: Rollback) -> Fields:
 
 
 def _describe_release(request: Request, deployment: Deployment) -> Fields:
-    response = deployments_api.get_deployment(request, str(deployment.pk))
+    response = get_deployment(request, str(deployment.pk))
     return select_fields(response, RELEASE_FIELDS + RELEASE_DETAILS)
 
 

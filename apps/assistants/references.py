@@ -9,15 +9,15 @@ from django.db.models import Model, Q, QuerySet
 from pydantic import ConfigDict, Field
 
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.incidents.duplicates import follow_merge, raise_if_merged
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
-from apps.rollbacks.api.rollbacks import require_published_revision
-from apps.rollbacks.planning.available_playbooks import select_only_applicable
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.api import require_published_revision
+from apps.rollbacks.planning import select_only_applicable
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -90,11 +90,11 @@ def resolve_revision(incident: Incident, name: str) -> Revision:
 
 def prepare_proposal(
     request: Request, incident: Incident, environment: Environment, revision: Revision, arguments: PlanArguments
-) -> proposing.PreparedProposal:
+) -> proposals.PreparedProposal:
     """Resolve the target and build the plan without storing it. Calls providers."""
-    target = proposing.select_target(scope.focus_on_environment(incident, environment), revision, arguments.target)
+    target = proposals.select_target(focus_on_environment(incident, environment), revision, arguments.target)
     try:
-        return proposing.prepare(
+        return proposals.prepare(
             incident,
             by=request.person,
             revision=revision,

@@ -14,10 +14,10 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.assistants.tools import TOOLS
 from apps.core.exceptions import ForbiddenError
-from apps.people.access.forms import TokenForm
+from apps.people.access import TokenForm
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -12,28 +12,27 @@ from django.db.models import F, Q
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.assistants import references
 from apps.assistants.read_tools import INCIDENT_FIELDS, describe_rollback
 from apps.assistants.references import EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import Fields, select_fields
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.detections import lock_environment
-from apps.incidents.api.schemas import serialize_summary
-from apps.incidents.impact import scope
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents import lifecycle, timeline
+from apps.incidents.api import serialize_summary
+from apps.incidents.impact import focus_on_environment, get_environment_ids, lock_incident
+from apps.incidents.models import Incident, Note
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import clean_text
-from apps.incidents.timeline import notes
-from apps.playbooks.file_format.inputs import validate_inputs
+from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.releases.tracking import host_polling
-from apps.rollbacks.models.runs import Rollback, RollbackQuerySet
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback, RollbackQuerySet
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.proposals import declaration, proposing
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.web import double_submit
 from apps.web.requests import Request
@@ -61,10 +60,10 @@ def add_note(request: Request, arguments: NoteArguments) -> Fields:
     double_submit.lock_submissions(person)
     incident = references.resolve_incident(request, arguments.incident, for_write=True)
     may_lead(person, incident).raise_if_denied()
-    text = clean_text(arguments.text, "text", limit=notes.MAX_NOTE_LENGTH)
+    text = clean_text(arguments.text, "text", limit=timeline.MAX_NOTE_LENGTH)
     is_new = not Note.objects.filter(incident=incident, author=person, text=text).exists()
     if is_new:
-        notes.add_note(incident, by=person, text=text)
+        timeline.add_note(incident, by=person, text=text)
     url = serialize_summary(request, incident).html_url
     return {"created": is_new, "incident": incident.reference, "html_url": url}
 
@@ -80,11 +79,11 @@ def declare_incident(request: Request, arguments: DeclarationArguments) -> Field
     environment = references.resolve_environment(request, arguments.service, arguments.environment)
     may_declare(person, environment).raise_if_denied()
     lock_environment(environment)
-    incident = declaration.select_incident([environment], by=person)  # an open one, or an unsaved one with defaults
-    is_new = not declaration.is_declared(incident)
+    incident = proposals.select_incident([environment], by=person)  # an open one, or an unsaved one with defaults
+    is_new = not proposals.is_declared(incident)
     if is_new:
         default_severity = incident.severity
-        incident = operations.declare(
+        incident = lifecycle.declare(
             request.organisation,
             by=person,
             title=arguments.title,
@@ -108,10 +107,8 @@ def propose_rollback(request: Request, arguments: ProposalArguments) -> Fields:
     """
     incident = references.resolve_incident(request, arguments.incident, for_write=True)
     environment = _resolve_affected_environment(request, incident, arguments)
-    environment = host_polling.poll_host_now(environment)  # refreshes which release is live
-    incident_in_environment = scope.focus_on_environment(
-        incident, environment
-    )  # a copy whose `.environment` is this one
+    environment = poll_host_now(environment)  # refreshes which release is live
+    incident_in_environment = focus_on_environment(incident, environment)  # a copy whose `.environment` is this one
     revision = references.resolve_revision(incident_in_environment, arguments.playbook)
     duplicates = _get_duplicates(incident_in_environment, revision, arguments)
     if duplicate := duplicates.first():
@@ -142,7 +139,7 @@ def _resolve_affected_environment(request: Request, incident: Incident, argument
 
 def _require_affected(incident: Incident, environment: Environment) -> None:
     """A proposal would add the environment to the incident, which can show an outage on the status page."""
-    if environment.pk not in scope.get_environment_ids(incident):
+    if environment.pk not in get_environment_ids(incident):
         raise _build_refusal(f"{incident.reference} does not affect {environment}.", "not_affected")
 
 
@@ -156,21 +153,21 @@ def _get_duplicates(incident: Incident, revision: Revision, arguments: ProposalA
         incident=incident, environment=incident.environment, revision__playbook=revision.playbook, inputs=inputs
     )
     if arguments.target:
-        runs = runs.filter(target=proposing.select_target(incident, revision, arguments.target))
+        runs = runs.filter(target=proposals.select_target(incident, revision, arguments.target))
     is_target_still_live = Q(state=RollbackState.SUCCEEDED, target=F("environment__live"))
     return runs.filter(~Q(state__in=FINAL_STATES) | is_target_still_live)
 
 
-def _store_proposal(proposal: proposing.PreparedProposal) -> Rollback:
+def _store_proposal(proposal: proposals.PreparedProposal) -> Rollback:
     """Store the proposal. The caller holds the environment's lock, and an error must roll back its transaction."""
     environment = proposal.proposal_input.environment
-    incident = scope.lock_incident(proposal.proposal_input.incident)
+    incident = lock_incident(proposal.proposal_input.incident)
     _require_affected(incident, environment)  # it may have been removed during planning
     unfinished_run = environment.rollbacks.exclude(state__in=FINAL_STATES).first()
     if unfinished_run:
         raise _build_refusal(f"{unfinished_run.reference} is already open in {environment}.", "rollback_open")
 
-    return proposing.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
+    return proposals.propose(replace(proposal.proposal_input, via_assistant=True), proposal.draft)
 
 
 def _build_refusal(reason: str, code: str) -> ApplicationError:

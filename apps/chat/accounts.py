@@ -16,10 +16,10 @@ from django.core import signing
 from django.db import IntegrityError, transaction
 from django.urls import reverse
 
-from apps.accounts.authentication.sessions import CredentialRevocation
+from apps.accounts.authentication import CredentialRevocation
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.chat import events
 from apps.chat.models import IncidentChannel
 from apps.core.clock import database_now
@@ -27,9 +27,8 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import ChatAccount, Notification
 from apps.notifications.outbox import enqueue
-from apps.notifications.people.chat_accounts import SALT, get_active_accounts, get_secret_fingerprint
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.notifications.people import SALT, get_active_accounts, get_secret_fingerprint
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import System, record_event
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Profile
@@ -79,7 +78,7 @@ def fetch_profile(token: LinkToken) -> Profile | None:
     if not provider:
         return None
     try:
-        config = credentials.load_config(token.connection)
+        config = load_config(token.connection)
         return provider.get_profile(config, token.account)
     except (ProviderError, DecryptionError, EncryptionKeysError):
         return None

@@ -10,14 +10,12 @@ from uuid import UUID
 from django.conf import settings
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.handlers import get_facts, has_section
-from apps.approvals.requests.lifecycle import hash_content
-from apps.approvals.requests.self_approval import needs_no_approvers
-from apps.approvals.rules.matching import is_production
+from apps.approvals.requests import get_facts, has_section, hash_content, needs_no_approvers
+from apps.approvals.rules import is_production
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.production.account_usage import reaches_production
-from apps.rollbacks.planning.remarks import list_remarks
+from apps.deployments.production import reaches_production
+from apps.rollbacks.planning import list_remarks
 from rollback_portal.sdk.capabilities.chat import Button, Message
 
 APPROVE = "approve"

@@ -11,11 +11,11 @@ from django.conf import settings
 from django.db.models import F
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_visibility
 from apps.chat.models import IncidentChannel
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents.duplicates import follow_merge, raise_if_merged
-from apps.incidents.models.incidents import Incident, IncidentQuerySet
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button
 from rollback_portal.sdk.capabilities.chat_forms import MAX_OPTIONS, FieldKind, FormField

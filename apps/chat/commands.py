@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 
 from django.urls import reverse
 
-from apps.accounts.authentication import mfa_policy
+from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.accounts.models import Person, Role
 from apps.chat import accounts, incident_forms, proposal_form, role_mentions, status
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.notifications.people.chat_accounts import get_active_accounts
+from apps.notifications.people import get_active_accounts
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
 from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog, Form
@@ -62,7 +62,7 @@ def run_command(connection: Connection, interaction: ChatInteraction) -> Dialog:
 
     context = CommandContext(connection, person, interaction.channel, text)
     try:
-        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
+        may_proceed_under_mfa_policy(person).raise_if_denied()
         if interaction.shared_message:
             form = incident_forms.build_note_form(context, interaction.shared_message)
             return _add_known_names(form, connection, interaction)

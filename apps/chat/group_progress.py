@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, get_scope
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.models.incidents import Incident
+from apps.approvals.rules import join_names
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
 
 MEMBER_FIELDS = ("approval_request", "environment__service", "environment__live", "target", "plan", "organisation")

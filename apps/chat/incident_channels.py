@@ -24,16 +24,15 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.clock import database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.models import Incident
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
-from apps.notifications.people.chat_accounts import get_linked_accounts
+from apps.notifications.people import get_linked_accounts
 from apps.notifications.scoped_channels import CHAT_ROLE
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Visibility
@@ -124,7 +123,7 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
     if channel is None or not isinstance(provider, SupportsChannels):
         return False
 
-    invitation = provider.invite_members(credentials.load_config(connection), channel.reference, mentions, attempt)
+    invitation = provider.invite_members(load_config(connection), channel.reference, mentions, attempt)
     if invitation.kind is not OutcomeKind.SUCCEEDED:
         return False
     return _move(notification, channel.reference, attempt)
@@ -174,7 +173,7 @@ def _create_channel(lease: Lease[IncidentChannel]) -> None:
     provider = get_chat_provider(channel.connection)
     assert isinstance(provider, SupportsChannels)
     try:
-        config = credentials.load_config(channel.connection)
+        config = load_config(channel.connection)
     except (DecryptionError, EncryptionKeysError) as error:
         _save_failure(lease, Outcome(OutcomeKind.NOT_SENT, str(error)))
         return

@@ -14,24 +14,22 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE, DECLARE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.chat.command_context import CommandContext, build_link_button, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.pickers.form_fields import format_lookup_error
 from apps.core.pickers.picker import Choice
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.pickers import build_environment_picker
-from apps.incidents.lifecycle import terms
-from apps.incidents.lifecycle.operations import declare, resolve
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import declare, resolve
+from apps.incidents.models import Incident, Severity
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.timeline import notes
-from apps.notifications.people.chat_accounts import get_active_accounts
+from apps.incidents.timeline import add_note
+from apps.notifications.people import get_active_accounts
 from apps.status_pages.permissions import may_post_update
-from apps.status_pages.updates import approval
-from apps.status_pages.updates.lifecycle import post_update
-from apps.status_pages.updates.posting import AUDIENCE_LABELS
+from apps.status_pages.updates import AUDIENCE_LABELS, describe_required_approvers, post_update
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message, SharedMessage
 from rollback_portal.sdk.capabilities.chat_forms import (
@@ -66,7 +64,7 @@ def build_declare_form(context: CommandContext) -> Form:
     """Return the form that declares an incident, with the command's text as the title."""
     person = context.person
     may_declare(person).raise_if_denied()
-    severities = tuple(terms.get_severity_choices(person.organisation_id))
+    severities = tuple(lifecycle.get_severity_choices(person.organisation_id))
     fields = (
         FormField("title", "Title", initial=" ".join(context.text.split()), help="Visible to stakeholders."),
         FormField("severity", "Severity", FieldKind.SELECT, initial=Severity.P1.value, options=severities),
@@ -221,7 +219,7 @@ def submit_note(person: Person, submission: FormSubmission) -> Message:
     if text and source:
         text = f"{text}\nSource: {source}"
     posted_at = _parse_posted_at(submission.context.get("posted_at", ""))
-    notes.add_note(incident, by=person, text=text, occurred_at=posted_at)
+    add_note(incident, by=person, text=text, occurred_at=posted_at)
     return _build_confirmation("Note added", f"The message was added to the {incident.reference} timeline.", incident)
 
 
@@ -265,7 +263,7 @@ def _require_may_post(person: Person, incident: Incident) -> None:
 def _describe_required_approvals(incident: Incident) -> str:
     return " ".join(
         f"{incident.reference} updates for {audience} require approval: {approvers}."
-        for audience, approvers in approval.describe_required_approvers(incident).items()
+        for audience, approvers in describe_required_approvers(incident).items()
     )
 
 

@@ -13,7 +13,7 @@ from apps.chat.models import LiveMessageKind
 from apps.chat.threads import enqueue_in_thread, enqueue_thread_root, get_channel_mentions
 from apps.deployments.events import ENVIRONMENT_CHANGED
 from apps.incidents import events as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
 from apps.providers.models import Connection

@@ -20,8 +20,7 @@ from apps.chat.command_context import RUN_COMMAND
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import enqueue
-from apps.providers.connections import credentials
-from apps.providers.connections.webhooks import DeferredReply
+from apps.providers.connections import CredentialsWithheldError, DeferredReply, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from apps.web.middleware import translate_write_conflict
@@ -85,8 +84,8 @@ def _open_dialog(
         deadline_seconds=OPEN_DIALOG_TIMEOUT_SECONDS,
     )
     try:
-        outcome = provider.open_dialog(credentials.load_config(connection), interaction.trigger, dialog, attempt)
-    except credentials.CredentialsWithheldError as error:
+        outcome = provider.open_dialog(load_config(connection), interaction.trigger, dialog, attempt)
+    except CredentialsWithheldError as error:
         outcome = Outcome(OutcomeKind.NOT_SENT, str(error))
     if outcome.kind is OutcomeKind.SUCCEEDED:
         return ""

@@ -17,32 +17,30 @@ from django.conf import settings
 from django.db.models import Case, Q, QuerySet, When
 from django.db.models.functions import Now
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.requests.self_approval import needs_no_approvers
-from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.requests import get_role_names, needs_no_approvers
+from apps.approvals.rules import describe_requirement
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.voters import get_eligible_holdings, list_open_slots
 from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
-from apps.incidents.impact.scope import copy_for_viewer, describe_environments, get_environment_ids
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import copy_for_viewer, describe_environments, get_environment_ids
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
-from apps.notifications.people.chat_accounts import get_mention_handles
+from apps.notifications.people import get_mention_handles
 from apps.notifications.time_format import format_local_time
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
-from apps.rollbacks.outcomes.commits.code_changes import find_fetched_changes
-from apps.rollbacks.planning.remarks import list_joint_remarks
+from apps.rollbacks.outcomes import find_fetched_changes
+from apps.rollbacks.planning import list_joint_remarks
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.models import Route
 from apps.status_pages.route_matching import has_eligible_route
@@ -144,7 +142,7 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
         deadline_seconds=TIMEOUT_SECONDS,
     )
     try:
-        config = credentials.load_config(notification.connection)
+        config = load_config(notification.connection)
     except (DecryptionError, EncryptionKeysError) as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
     addressed_message = replace(message, channel=notification.channel)

@@ -15,23 +15,28 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.playbook import Definition, Input
-from apps.playbooks.definition.vocabulary import InputKind
-from apps.playbooks.file_format.inputs import validate_inputs
+from apps.incidents.models import Incident
+from apps.playbooks.definition import Definition, Input, InputKind
+from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
-from apps.releases.targets import candidates
-from apps.releases.tracking import host_polling
+from apps.releases.targets import list_targets, select_proposal_target
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import proposals
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.recent_changes import SuggestedAction, list_recent_changes, may_be_default
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.planning import (
+    PlanDraft,
+    PlaybookOptions,
+    ProposalInput,
+    SuggestedAction,
+    list_available,
+    list_recent_changes,
+    may_be_default,
+    needs_target,
+)
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import (
     MAX_OPTION_VALUE_LENGTH,
@@ -133,13 +138,13 @@ def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[Propos
     This calls external services, so it must run outside a transaction.
     """
     incident, playbook, definition = _resolve_selection(person, submission)
-    incident.environment = host_polling.poll_host_now(incident.environment)  # refreshes which release is live
+    incident.environment = poll_host_now(incident.environment)  # refreshes which release is live
     assert playbook.published is not None
-    return proposing.prepare(
+    return proposals.prepare(
         incident,
         by=person,
         revision=playbook.published,
-        target=proposing.select_target(incident, playbook.published, submission.values.get("target")),
+        target=proposals.select_target(incident, playbook.published, submission.values.get("target")),
         inputs=_read_inputs(definition, submission.values),
         reason=submission.values.get("reason", ""),
     )
@@ -175,7 +180,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     """Yield the field for the release to roll back to, and a reason field if the choice may need a justification."""
     environment = incident.environment
     visibility = get_release_visibility(person)
-    all_targets = candidates.list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
+    all_targets = list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
     # Rolling back to the live release makes sense only to cancel the stuck rollout of a newer one.
     targets = [target for target in all_targets if target.undoes_rollout or not target.is_live]
     targets = targets[:MAX_OPTIONS]
@@ -185,7 +190,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
-        default = candidates.select_proposal_target(targets)
+        default = select_proposal_target(targets)
         matches = [default] if default and may_be_default(incident, default.deployment) else []
 
     live_version = environment.live.version if environment.live else "unknown"

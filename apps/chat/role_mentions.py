@@ -10,14 +10,13 @@ from django.db import transaction
 
 from apps.accounts.models import Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.chat import events
 from apps.chat.models import ChatGroup
 from apps.core.exceptions import InvalidInputError
 from apps.notifications.formats import get_chat_provider
-from apps.notifications.people.chat_accounts import get_mention_handles
-from apps.people.on_call.schedule import list_on_call
+from apps.notifications.people import get_mention_handles
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.capabilities.chat import SupportsMentionByEmail

@@ -8,22 +8,20 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import get_internal_visibility, get_visibility
+from apps.accounts.permissions import get_internal_visibility, get_visibility, may_in_any_scope
 from apps.chat import group_progress, live_messages
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact.environment_status import get_overall_health
-from apps.incidents.impact.scope import copy_for_viewer
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import copy_for_viewer, get_overall_health
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
 from apps.notifications.time_format import format_local_time
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.status_pages.permissions import may_post_update
-from apps.status_pages.updates.posting import VISIBLE_AUDIENCES, get_updates
+from apps.status_pages.updates import VISIBLE_AUDIENCES, get_updates
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import Message
 

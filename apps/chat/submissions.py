@@ -19,10 +19,10 @@ from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.authentication import mfa_policy
+from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.confirmation import require_confirmation
+from apps.approvals.requests import require_confirmation
 from apps.approvals.states import ApprovalState
 from apps.chat import incident_forms, proposal_form
 from apps.chat.buttons import affects_production
@@ -34,10 +34,10 @@ from apps.core.leases import Lease, process_due
 from apps.core.periodic_tasks import periodic_task
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import enqueue
-from apps.providers.connections import credentials
+from apps.providers.connections import CredentialsWithheldError, load_config
 from apps.providers.models import Connection
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.planning import PlanDraft, ProposalInput
 from apps.web.middleware import get_person_time_zone
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
@@ -71,7 +71,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     """
     submission = interaction.submission
     assert submission is not None
-    mfa_policy.may_proceed_under_mfa_policy(by).raise_if_denied()
+    may_proceed_under_mfa_policy(by).raise_if_denied()
     if submission.form not in SUBMIT_FUNCTIONS:
         raise InvalidInputError("This form is no longer supported. Run the command again.")
     stored, is_new = ChatSubmission.objects.get_or_create(
@@ -159,7 +159,7 @@ def _save_proposal(lease: Lease[ChatSubmission], proposal_input: ProposalInput, 
     """Propose the planned rollback and notify the user. Return the confirmation, or None if the lease was lost."""
     if not lease.held.update(next_attempt_at=None, pending={}):
         return None
-    rollback = proposing.propose_deduplicated(proposal_input, draft)
+    rollback = proposals.propose_deduplicated(proposal_input, draft)
 
     button = build_link_button("Review plan", reverse("rollbacks:detail", args=[rollback.pk]))
     text = f"{rollback.reference} was proposed: {rollback.approval_request.title}"
@@ -235,8 +235,8 @@ def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
         deadline_seconds=TIMEOUT_SECONDS,
     )
     try:
-        outcome = provider.update_dialog(credentials.load_config(stored.connection), stored.dialog_id, dialog, attempt)
-    except credentials.CredentialsWithheldError as error:
+        outcome = provider.update_dialog(load_config(stored.connection), stored.dialog_id, dialog, attempt)
+    except CredentialsWithheldError as error:
         outcome = Outcome(OutcomeKind.NOT_SENT, str(error))
     if outcome.kind is not OutcomeKind.SUCCEEDED:
         logger.info("Could not update dialog %s: %s", stored.dialog_id, outcome.message)

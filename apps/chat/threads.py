@@ -10,14 +10,12 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import Principal, Scope, may
 from apps.chat import events
 from apps.chat.models import LiveMessage, LiveMessageKind, MentionPolicy
 from apps.core.clock import database_now
-from apps.incidents.lifecycle.terms import parse_severity
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import parse_severity
+from apps.incidents.models import Incident
 from apps.notifications import outbox
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification

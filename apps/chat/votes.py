@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.accounts.authentication import mfa_policy
+from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests import Ballot, cast_vote
 from apps.approvals.states import ApprovalState
 from apps.chat import accounts
 from apps.chat.buttons import APPROVE, MAX_REASON_LENGTH, REJECT, get_request_url, may_vote_in_chat
@@ -52,9 +51,9 @@ def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
             return f"{chat_permission.reason} Your decision was not recorded: {get_request_url(approval_request)}"
 
     try:
-        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
+        may_proceed_under_mfa_policy(person).raise_if_denied()
         note = f"via {connection.name}"
-        lifecycle.cast_vote(approval_request, Ballot(interaction.action, content_hash, note=note), by=person)
+        cast_vote(approval_request, Ballot(interaction.action, content_hash, note=note), by=person)
     except ApplicationError as error:
         return f"{error.message} {get_request_url(approval_request)}"
     return VOTE_CONFIRMATIONS[interaction.action].format(title=approval_request.decision_title)

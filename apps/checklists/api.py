@@ -10,14 +10,13 @@ from django.urls import reverse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item
 from apps.checklists.states import STATE_BY_RESULT
-from apps.incidents.api.schemas import IncidentParticipant
+from apps.incidents.api import IncidentParticipant
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.impact.scope import build_run_filter
+from apps.incidents.impact import build_run_filter
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups.commitments import FollowUp
-from apps.incidents.follow_ups.next_step import DueItem
-from apps.incidents.impact.scope import build_run_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.follow_ups import DueItem, FollowUp
+from apps.incidents.impact import build_run_filter
+from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
 MAX_OPEN_ITEMS = 10

@@ -18,7 +18,7 @@ from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import SYSTEM, System, record_event
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.checklists.models import Item
 from apps.core.exceptions import PermissionResult
 

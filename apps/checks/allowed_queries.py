@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.playbooks.library import iter_published_strings
 from apps.providers import permissions
 from apps.timeline.isolation.foreign_keys import OrganisationRow

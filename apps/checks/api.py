@@ -10,10 +10,9 @@ from pydantic import Field
 
 from apps.checks import manual_checks
 from apps.checks.monitoring_preview import PathOutcome, preview_monitoring
-from apps.deployments.api.lookup import get_environment_or_404
-from apps.deployments.api.monitoring import MonitoringSettingsChange
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.health.probes.responses import Responder
+from apps.deployments.api import MonitoringSettingsChange, get_environment_or_404
+from apps.deployments.models import MonitoringChange
+from apps.health.probes import Responder
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.web import rest_api

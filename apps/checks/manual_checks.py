@@ -6,12 +6,11 @@ from collections.abc import Mapping
 
 from django.db import transaction
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.checks.allowed_queries import get_query_denial_reason
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions
-from apps.providers.connections import credentials, validate
-from apps.providers.connections.credentials import load_config
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config, require_provider
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.aliases import get_standard_name
@@ -28,7 +27,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     ForbiddenError, ApplicationError, or InvalidInputError for an unknown check or invalid parameters.
     """
     permissions.may_ask(by, connection).raise_if_denied()
-    provider = validate.require_provider(connection.provider)
+    provider = require_provider(connection.provider)
     call = ActionCall(check, dict(parameters))
     if problems := provider.validate_check(call):
         # If the provider supports the check, under its standard name or an alias, the parameters must be at fault.
@@ -40,7 +39,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     record_check_request(connection, by=by, title=provider.get_check(check).title, call=call)
     try:
         return provider.run_check(load_config(connection), call)
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+    except (DecryptionError, EncryptionKeysError) as error:
         return unknown_result(str(error))
 
 

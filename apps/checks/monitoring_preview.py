@@ -10,18 +10,15 @@ from http import HTTPStatus
 
 from django.utils import timezone
 
-from apps.accounts.authentication import attempt_counter
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.authentication import count_attempt
+from apps.accounts.permissions import Principal
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import permissions, validation
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.deployments.models.services import Environment
-from apps.deployments.services.monitoring_settings import SecretHeaders, apply_change, clean_headers, load_headers
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.models import Environment, MonitoringChange
+from apps.deployments.services import SecretHeaders, apply_change, clean_headers, find_probe_route, load_headers
 from apps.health.definition import list_paths, list_requested_paths
-from apps.health.probes.probing import PathResult, probe_paths
-from apps.health.probes.responses import Responder
+from apps.health.probes import PathResult, Responder, probe_paths
 
 MAX_TESTS_PER_MINUTE = 12  # for each user
 RESPONDER_LABELS = {
@@ -109,10 +106,7 @@ def preview_monitoring(
 
 def _check_rate_limit(by: Principal) -> None:
     now = timezone.now()
-    if (
-        attempt_counter.count_attempt(f"monitoring-test:{by.pk}:{now:%H%M}", timedelta(minutes=1))
-        > MAX_TESTS_PER_MINUTE
-    ):
+    if count_attempt(f"monitoring-test:{by.pk}:{now:%H%M}", timedelta(minutes=1)) > MAX_TESTS_PER_MINUTE:
         raise RateLimitError(
             f"You can run {MAX_TESTS_PER_MINUTE} tests a minute. Try again shortly.", retry_after=60 - now.second
         )

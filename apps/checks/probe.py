@@ -23,17 +23,14 @@ from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch, process_each
-from apps.deployments.models.monitoring import DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS
-from apps.deployments.models.services import Environment
-from apps.deployments.services.monitoring_settings import load_headers
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS, Environment
+from apps.deployments.services import find_probe_route, load_headers
 from apps.health.definition import list_requested_paths, list_round_paths
 from apps.health.models import ProbeRound, ReleaseObservation
-from apps.health.probes import http, served_version
-from apps.health.probes.probing import PathResult, probe_paths
-from apps.health.samples import rounds
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
-from apps.releases.tracking.live_sync import apply_url_reports
+from apps.health.probes import MAX_CONCURRENT_REQUESTS, PathResult, find_version_among, probe_paths
+from apps.health.samples import RoundTotals, build_round, total_by_environment
+from apps.incidents.models import AffectedEnvironment, Incident
+from apps.releases.tracking import apply_url_reports
 from apps.timeline.audit_log import SYSTEM, record_event
 
 # SQL expression for the probe interval of environment row `e`. Tolerates any value in the JSON field.
@@ -42,7 +39,7 @@ INTERVAL_SQL = f"""least({MAX_INTERVAL_SECONDS}, greatest({MIN_INTERVAL_SECONDS}
              THEN (e.probe->>'every_seconds')::float ELSE {DEFAULT_INTERVAL_SECONDS} END))"""
 BATCH_WINDOW_SECONDS = 0.5  # rounds ending in this window are stored together
 TYPICAL_INTERVAL = timedelta(minutes=1)  # how long a failed round is expected to wait for its next attempt
-MAX_ROUNDS_IN_FLIGHT = 2 * http.MAX_CONCURRENT_REQUESTS  # per process; the rest are left to other workers
+MAX_ROUNDS_IN_FLIGHT = 2 * MAX_CONCURRENT_REQUESTS  # per process; the rest are left to other workers
 ERROR_RATE_WINDOW = timedelta(seconds=60)  # threshold crossings are evaluated over this window
 FOLLOW_UP_PERIOD = timedelta(minutes=15)  # how long checks that are not continuous go on after a release
 IS_CONTINUOUS = ~Q(environment__probe__contains={"continuous": False})
@@ -102,7 +99,7 @@ def run_due_probes() -> int:
     """
     in_flight: list[PendingRound] = []
     stored_count = 0
-    with ThreadPoolExecutor(http.MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
+    with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
         while True:
             free_capacity = MAX_ROUNDS_IN_FLIGHT - len(in_flight)
             if free_capacity > 0:
@@ -214,15 +211,15 @@ def _store_rounds(finished: Sequence[PendingRound]) -> list[ProbeRound]:
 
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
     results = [result for future in finished.futures for result in future.result()]
-    version = served_version.find_version_among(results, finished.environment)
-    return rounds.build_round(finished.environment, results[: finished.probe_count], finished.started_at, version)
+    version = find_version_among(results, finished.environment)
+    return build_round(finished.environment, results[: finished.probe_count], finished.started_at, version)
 
 
 def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
     """Record an event for each environment whose error rate has crossed its threshold in either direction."""
     environments_by_id = {environment.pk: environment for environment in environments}
     now = database_now()
-    error_rates = rounds.total_by_environment(environments_by_id, now - ERROR_RATE_WINDOW)
+    error_rates = total_by_environment(environments_by_id, now - ERROR_RATE_WINDOW)
     probes = Probe.objects.filter(environment__in=list(environments_by_id))
     for environment_id, was_failing in probes.values_list("environment", "failing"):
         if environment_id not in error_rates:
@@ -233,7 +230,7 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
             _record_threshold_crossing(environment, now)  # rechecks under a lock
 
 
-def _is_failing(environment: Environment, errors: rounds.RoundTotals, was_failing: bool) -> bool:
+def _is_failing(environment: Environment, errors: RoundTotals, was_failing: bool) -> bool:
     """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
     min_failed_rounds = 1 if was_failing else 2
     return errors.percent > environment.error_limit_percent and errors.failed_rounds >= min_failed_rounds
@@ -243,7 +240,7 @@ def _is_failing(environment: Environment, errors: rounds.RoundTotals, was_failin
 def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
     """Record one event when the error rate over ERROR_RATE_WINDOW has crossed the threshold in either direction."""
     probe = Probe.objects.select_for_update(no_key=True).filter(environment=environment).first()
-    recent_errors = rounds.total_by_environment([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
+    recent_errors = total_by_environment([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
     if probe is None or recent_errors is None:
         return
     failing = _is_failing(environment, recent_errors, probe.failing)

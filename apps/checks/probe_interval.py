@@ -9,7 +9,7 @@ from uuid import UUID
 from django.db import connection
 
 from apps.checks.probe import INTERVAL_SQL
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 SAMPLE_ROUNDS = 6  # latest rounds; the median gap is used, so a single pause is ignored
 STALL_FACTOR = 3  # after this many intervals without a round, report that gap

@@ -8,15 +8,21 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from apps.deployments.models.services import Environment
-from apps.deployments.services.monitoring_settings import load_headers
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.models import Environment
+from apps.deployments.services import find_probe_route, load_headers
 from apps.health.definition import build_url, list_round_paths
-from apps.health.probes.http import ProbeResult, probe_url
-from apps.health.probes.probing import PathResult, probe_paths, total_by_path
-from apps.health.probes.redirects import RedirectChain, StopReason, follow_url
-from apps.health.probes.responses import Responder
-from apps.providers.runners.probe_route import ProbeRoute
+from apps.health.probes import (
+    PathResult,
+    ProbeResult,
+    RedirectChain,
+    Responder,
+    StopReason,
+    follow_url,
+    probe_paths,
+    probe_url,
+    total_by_path,
+)
+from apps.providers.runners import ProbeRoute
 from rollback_portal.sdk import http_client
 
 MAX_EXCERPT_LENGTH = 200  # displayed characters of a response

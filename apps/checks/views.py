@@ -10,13 +10,18 @@ from django.views.decorators.http import require_POST
 
 from apps.checks.manual_checks import run_check
 from apps.checks.monitoring_preview import preview_monitoring
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.permissions import may_manage_services
-from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404
-from apps.deployments.views.monitoring_forms import MonitoringForm
+from apps.deployments.views import MonitoringForm, get_environment_or_404, get_service_or_404
 from apps.providers import permissions
-from apps.providers.views import connections
-from apps.providers.views.forms import ReplaceCredentialsForm, bind_check_form, call_with_form_errors
+from apps.providers.views import (
+    ReplaceCredentialsForm,
+    bind_check_form,
+    build_detail_context,
+    call_with_form_errors,
+    get_connection_provider,
+    visible_connections,
+)
 from apps.web.requests import Request
 
 
@@ -56,14 +61,14 @@ def run_monitoring_test(request: Request, slug: str, name: str | None = None) ->
 @require_POST
 def run_provider_check(request: Request, connection_id: str) -> HttpResponse:
     """Run the posted check now. The request is recorded in the audit log; the result is not."""
-    connection = get_object_or_404(connections.visible_connections(request), pk=connection_id)
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
     permissions.may_ask(request.person, connection).raise_if_denied()
-    provider = connections.get_provider_or_404(connection)
+    provider = get_connection_provider(connection)
     form = bind_check_form(provider, request.POST)
     if form.is_valid():
         parameters = {name: value for name, value in form.cleaned_data.items() if value not in (None, "")}
         form.result = call_with_form_errors(
             form, lambda: run_check(connection, by=request.person, check=form.check.name, parameters=parameters)
         )
-    context = connections.build_detail_context(request, connection, ReplaceCredentialsForm(connection), form)
+    context = build_detail_context(request, connection, ReplaceCredentialsForm(connection), form)
     return render(request, "providers/connection.html", context, status=422 if form.errors else 200)

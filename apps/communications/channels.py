@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_visible_to
-from apps.deployments.models.services import EnvironmentConnection
-from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.accounts.permissions import Principal, filter_visible_to
+from apps.deployments.models import EnvironmentConnection
+from apps.playbooks.definition import ActionStep, Definition
 from apps.playbooks.library import list_published
 from apps.providers.models import Connection
 from apps.status_pages.models import Route

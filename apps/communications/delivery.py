@@ -10,21 +10,21 @@ from apps.notifications.destinations import get_due_notifications, get_due_pages
 from apps.notifications.models import Notification
 from apps.paging.external_pagers import is_obsolete
 from apps.paging.page_links import mask_secret_link
-from apps.status_pages.subscribers import mailing
+from apps.status_pages.subscribers import finalize_notification, is_sender_rejection, prepare_retry
 from rollback_portal.sdk.contract import Outcome
 
 
 def _after_attempt(notification: Notification, outcome: Outcome) -> bool:
     notification.last_error = mask_secret_link(notification, notification.last_error)
     if notification.state == "waiting":
-        mailing.prepare_retry(notification, outcome)
+        prepare_retry(notification, outcome)
         return False
     if notification.subscribers:  # the whole mailing was recorded when it was queued
-        return mailing.finalize_notification(notification, outcome)
+        return finalize_notification(notification, outcome)
     return notification.state == "delivered" or not is_obsolete(notification)
 
 
-POLICY = delivery.DeliveryPolicy(get_send_method, mailing.is_sender_rejection, _after_attempt, get_recipient_label)
+POLICY = delivery.DeliveryPolicy(get_send_method, is_sender_rejection, _after_attempt, get_recipient_label)
 
 
 @periodic_task("deliver notifications", interval_seconds=2, due=[get_due_notifications])

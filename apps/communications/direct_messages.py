@@ -17,7 +17,7 @@ from django.urls import reverse
 
 from apps.accounts.events import DEACTIVATION_FAILED
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope, get_scope
+from apps.accounts.permissions import Scope, get_scope
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
@@ -28,19 +28,18 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.events import RESERVATION_REQUESTED
-from apps.deployments.models.scheduling import Reservation
-from apps.incidents.lifecycle.terms import is_urgent
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Reservation
+from apps.incidents.lifecycle import is_urgent
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import RelatedObjects, fit_subject
-from apps.notifications.people.chat_accounts import get_linked_accounts, get_mention_handles
-from apps.notifications.people.messages import REDACTED_TEXT, is_hidden_from
+from apps.notifications.people import REDACTED_TEXT, get_linked_accounts, get_mention_handles, is_hidden_from
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import find_connection, list_connections
 from apps.notifications.time_format import format_local_time
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
-from apps.people.on_call import schedule
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EVENT_KINDS, EventDetails
@@ -280,7 +279,7 @@ def _send_update_reminder(incident: Incident, now: datetime) -> int:
 
 def _describe_lead(incident: Incident) -> str:
     """Name the incident's commander or, if it has none, the first person on call."""
-    on_call = schedule.list_on_call(incident.organisation_id)
+    on_call = list_on_call(incident.organisation_id)
     on_call_name = on_call[0].person.name if on_call else ""
     if incident.commander:
         return f"Commander: {incident.commander.name}."

@@ -10,7 +10,7 @@ from apps.core.clock import database_now
 from apps.notifications import delivery
 from apps.notifications.models import ChatAccount, Device, Notification
 from apps.status_pages.models import Route, Subscription
-from apps.status_pages.subscribers.subscriptions import delete_subscriptions
+from apps.status_pages.subscribers import delete_subscriptions
 
 
 def erase_contact_data(person: Person) -> None:

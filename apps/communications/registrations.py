@@ -5,6 +5,6 @@ from apps.communications.approvals import approval_notifications
 from apps.communications.incidents import corrections, routes, scope_announcements
 from apps.communications.releases import blocked_deployments, failed_verifications
 from apps.communications.runs import follow_up_alerts, group_notifications, outcomes, run_notifications
-from apps.people.users.erasure import register_erasure_cleanup
+from apps.people.users import register_erasure_cleanup
 
 register_erasure_cleanup(erasure.erase_contact_data)

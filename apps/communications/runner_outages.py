@@ -12,16 +12,22 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission
 from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.time_format import format_local_time
 from apps.providers.models import Connection, Runner
-from apps.providers.runners import outages
+from apps.providers.runners import (
+    claim_outages,
+    get_reconnected_runners,
+    get_reportable_outages,
+    get_unnoticed_outages,
+    track_outages,
+)
 
 MAX_LISTED_RUNNERS = 10
 
@@ -29,19 +35,19 @@ MAX_LISTED_RUNNERS = 10
 @periodic_task(
     "report runner outages",
     interval_seconds=10,
-    due=[outages.get_unnoticed_outages, outages.get_reconnected_runners, outages.get_reportable_outages],
+    due=[get_unnoticed_outages, get_reconnected_runners, get_reportable_outages],
 )
 def report_outages() -> int:
     """Update the runners' outages and report those that are due. Return the number of changes."""
-    change_count = sum(run_phases(outages.track_outages))
-    organisation_ids = set(outages.get_reportable_outages().values_list("organisation_id", flat=True))
+    change_count = sum(run_phases(track_outages))
+    organisation_ids = set(get_reportable_outages().values_list("organisation_id", flat=True))
     return change_count + sum(process_each(organisation_ids, _report_organisation))
 
 
 @transaction.atomic
 def _report_organisation(organisation_id: UUID) -> int:
     """Report the organisation's unreported outages in chat and to its administrators. Return the number of runners."""
-    runners = outages.claim_outages(organisation_id)
+    runners = claim_outages(organisation_id)
     if not runners:  # another worker reported them
         return 0
     reason = f"runner-outage:{new_id()}"  # the deduplication key, which is unique to this report

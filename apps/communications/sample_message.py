@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.base_path import with_base_path
 from apps.core.ids import new_id
 from apps.notifications.models import PersonalChannel

@@ -9,7 +9,7 @@ from django.conf import settings
 from apps.approvals.states import ApprovalState
 from apps.chat.sending import get_chat_method
 from apps.core.email_layout import render_email
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import (
     MessageContent,
@@ -33,7 +33,7 @@ from apps.paging import external_pagers, pagerduty_incidents
 from apps.paging.page_links import get_acknowledgement_url, get_outgoing_text
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import load_config
 from apps.status_pages.models import Update
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.contract import (
@@ -67,7 +67,7 @@ def get_send_method(notification: Notification) -> SendMethod:
         advice = " Update the incident at the pager manually." if notification.trigger_id else ""
         return reject(f"The connection was removed.{advice}")
     if chat_provider := get_chat_provider(connection):
-        return get_chat_method(chat_provider, credentials.load_config(connection), notification)
+        return get_chat_method(chat_provider, load_config(connection), notification)
     try:
         provider = registry.get_provider(connection.provider)
     except registry.UnknownProviderError:

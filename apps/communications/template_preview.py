@@ -12,36 +12,31 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.chat.role_mentions import ROLE_MENTION_RE
 from apps.communications.channels import format_channel_name
 from apps.communications.incidents.routes import build_route_message
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.impact.open_periods import OpenPeriod
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.impact import OpenPeriod
+from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_message_role
 from apps.notifications.outbox import sanitise_body, sanitise_subject
-from apps.playbooks.definition.guidance import Message
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.editor.message_preview import (
-    Channel,
-    Delivery,
-    MessagePreview,
-    Rendering,
-    build_sample_values,
-    reject_unusable,
-)
+from apps.playbooks.definition import Definition, Message
+from apps.playbooks.editor import Channel, Delivery, MessagePreview, Rendering, build_sample_values, reject_unusable
 from apps.status_pages.models import Route, RouteTiming, StatusPage, Update
-from apps.status_pages.status_page.incident_entries import list_entries
-from apps.status_pages.subscribers.email_texts import build_update_email
-from apps.status_pages.updates.fact_check import find_placeholders
-from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH
-from apps.status_pages.updates.message_templates import MessageTemplate, fill_template
-from apps.status_pages.updates.posting import VISIBLE_AUDIENCES
+from apps.status_pages.status_page import list_entries
+from apps.status_pages.subscribers import build_update_email
+from apps.status_pages.updates import (
+    MAX_TEXT_LENGTH,
+    VISIBLE_AUDIENCES,
+    MessageTemplate,
+    fill_template,
+    find_placeholders,
+)
 from apps.timeline.models import Visibility
 
 SAMPLE_INCIDENT_ID = UUID(int=0)

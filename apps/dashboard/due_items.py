@@ -8,12 +8,11 @@ from uuid import UUID
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.checklists.commitments import list_open_items
 from apps.drills import reminders as drill_reminders
-from apps.incidents.follow_ups.next_step import DueItem
-from apps.playbooks import library
-from apps.playbooks.lifecycle import upkeep
+from apps.incidents.follow_ups import DueItem
+from apps.playbooks import library, lifecycle
 
 
 def list_due_items(organisation_id: UUID, visibility: Visibility = FULL_VISIBILITY) -> list[DueItem]:
@@ -29,7 +28,7 @@ def list_due_items(organisation_id: UUID, visibility: Visibility = FULL_VISIBILI
 
 def _list_due_playbook_reviews(organisation_id: UUID) -> list[DueItem]:
     """Return playbook reviews that are overdue or due within a week."""
-    cutoff = timezone.now() + timedelta(days=upkeep.REVIEW_AFTER_USE_DAYS)
+    cutoff = timezone.now() + timedelta(days=lifecycle.REVIEW_AFTER_USE_DAYS)
     rows = library.with_definitions(library.get_available(organisation_id).filter(review_due_at__lte=cutoff))
     return [
         DueItem(

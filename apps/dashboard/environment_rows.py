@@ -11,17 +11,16 @@ from django.db.models import DateTimeField, OuterRef, Subquery
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions import Visibility, filter_by_visibility, get_scope
 from apps.core.database_functions import database_function
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.releases.overview import ProductionSummary, summarize_environments
-from apps.releases.targets.eligibility import TargetStatus
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals.declaration import get_proposal_url
+from apps.releases.targets import TargetStatus
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.proposals import get_proposal_url
 from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES, RollbackState
 
 UNFINISHED_STATES = sorted({*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL})

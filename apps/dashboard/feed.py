@@ -14,12 +14,17 @@ from django.template.defaultfilters import pluralize
 
 from apps.dashboard.situation import Situation
 from apps.detection.events import ALARM_RAISED, ALERT_FIRED
-from apps.incidents.page import timeline
-from apps.incidents.page.member_events import MAX_EVENTS_READ, fold_member_events
-from apps.incidents.page.timeline import DELIVERY_KIND, Entry
-from apps.incidents.timeline.streams import INTERNAL, get_visible_events
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.page import (
+    DELIVERY_KIND,
+    HIDDEN_KINDS,
+    MAX_EVENTS_READ,
+    Entry,
+    build_entries,
+    build_incident_entry,
+    fold_member_events,
+)
+from apps.incidents.timeline import INTERNAL, get_visible_events
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
 
@@ -81,7 +86,7 @@ def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
     has_earlier = len(latest_events) > MAX_ENTRIES
     listed_events = _drop_repeated_detections(latest_events[:MAX_ENTRIES])
     if situation.related_rows.has_notes:
-        event_rows = timeline.build_entries(
+        event_rows = build_entries(
             situation.incident.pk,
             _get_audience(situation),
             listed_events,
@@ -89,7 +94,7 @@ def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
             is_last_page=not has_earlier,
         )
     else:  # skip the queries for notes
-        event_rows = [timeline.build_incident_entry(event) for event in listed_events]
+        event_rows = [build_incident_entry(event) for event in listed_events]
 
     rollback_rows = _fold_rollbacks(situation.rollbacks)
     if has_earlier:  # the feed is truncated, so drop the collapsed rows from before its start too
@@ -108,7 +113,7 @@ def _get_audience(situation: Situation) -> str:
 
 def _load_listed_events(events: EventQuerySet, rollbacks: Sequence[Rollback]) -> list[Event]:
     """Return the newest events that get their own row. More than `MAX_ENTRIES` results means that older ones exist."""
-    omitted_kinds = [*list_verbose_kinds(), *timeline.HIDDEN_KINDS, *REDUNDANT_KINDS, DELIVERY_KIND]
+    omitted_kinds = [*list_verbose_kinds(), *HIDDEN_KINDS, *REDUNDANT_KINDS, DELIVERY_KIND]
     events = events.exclude(kind__in=omitted_kinds).order_by("-seq")
     if rollbacks:  # each rollback has a summary row, so list only its decisions and problems separately
         events = events.filter(~IS_RUN_EVENT | Q(kind__in=LISTED_RUN_KINDS))

@@ -15,9 +15,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE
-from apps.accounts.permissions.checks import get_permissions
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_permissions, get_scope, get_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.dashboard.due_items import list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
@@ -26,10 +24,10 @@ from apps.incidents.permissions import can_see_internal
 from apps.paging.models import Page
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
-from apps.status_pages.updates.approval import KIND as UPDATE_REQUEST_KIND
+from apps.status_pages.updates import KIND as UPDATE_REQUEST_KIND
 
 MAX_UNFOLDED_ITEMS = 3
 MAX_DEADLINES = 8

@@ -10,23 +10,21 @@ from django.db.models import Max, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.checklists.models import Checklist
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
 from apps.detection.models import Alert
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups.commitments import FollowUp, list_follow_ups
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.related import get_related_info
-from apps.incidents.page.timeline import Entry
+from apps.incidents.follow_ups import FollowUp, list_follow_ups
+from apps.incidents.impact import build_run_filter
+from apps.incidents.models import Incident
+from apps.incidents.page import Entry, get_related_info
 from apps.incidents.permissions import may_lead
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
-from apps.status_pages.updates.approval import get_pending
-from apps.status_pages.updates.posting import get_updates
+from apps.status_pages.updates import get_pending, get_updates
 
 LAZY_TABS = ("updates", "alerts", "follow-ups")
 MAX_TAB_ROWS = 50
@@ -59,7 +57,7 @@ class TabContent:
     @cached_property
     def checklists(self) -> list[Checklist]:
         incident_filter = build_incident_filter(self.incident.pk, visibility=self.incident.viewer_visibility)
-        checklists = Checklist.objects.filter(incident_filter, scope.build_run_filter(self.incident, "rollback_id"))
+        checklists = Checklist.objects.filter(incident_filter, build_run_filter(self.incident, "rollback_id"))
         return list(checklists.prefetch_related("items__completions__person"))
 
     @cached_property

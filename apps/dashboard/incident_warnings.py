@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from apps.accounts.models import Person
-from apps.approvals.requests.acknowledgements import list_person_names
+from apps.approvals.requests import list_person_names
 from apps.dashboard.situation import Situation
 from apps.dashboard.unconfirmed_change import UnconfirmedChange, find_unconfirmed_change
-from apps.incidents.follow_ups.commitments import get_acknowledgements
-from apps.incidents.lifecycle.merging import list_merge_suggestions
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.related import DependencyStatus, list_failing_dependencies
+from apps.incidents.follow_ups import get_acknowledgements
+from apps.incidents.lifecycle import list_merge_suggestions
+from apps.incidents.models import Incident
+from apps.incidents.page import DependencyStatus, list_failing_dependencies
 from apps.paging.status import PagingStatus, list_unacknowledged
 from apps.releases.still_running import StillRunningWarning
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.verification import effectiveness
-from apps.rollbacks.views.still_running import list_still_running
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.verification import describe_ineffective
+from apps.rollbacks.views import list_still_running
 
 
 @dataclass
@@ -59,7 +59,7 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
         warnings.merge_suggestions = list_merge_suggestions(incident, person)
     runs_without_panel = [run for run in situation.runs if run.group_id or run != situation.current_run]
     if any(run.approved_at for run in runs_without_panel):
-        warnings.ineffective_rollbacks = effectiveness.describe_ineffective(runs_without_panel)
+        warnings.ineffective_rollbacks = describe_ineffective(runs_without_panel)
     if related_rows.has_retained_assessments:
         warnings.unconfirmed_change = find_unconfirmed_change(incident, person)
     if related_rows.has_open_pages:

@@ -9,8 +9,8 @@ from django.template.loader import render_to_string
 
 from apps.dashboard import incident_page, overview
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
-from apps.incidents.timeline import streams
-from apps.timeline.live.stream import live_topic
+from apps.incidents.timeline import get_audience_visibility, load_incident
+from apps.timeline.live import live_topic
 from apps.timeline.models import Event
 
 ENVIRONMENT_SUBJECT_KINDS = PRODUCTION_SUBJECT_KINDS | {"release", "rollback"}
@@ -32,7 +32,7 @@ def render_overview_changes(key: str, audience: str, events: Sequence[Event]) ->
 def render_overview(key: str, audience: str, *, include_environments: bool = True) -> str:
     """Render the overview fragments for the organisation whose id is `key`."""
     context = {
-        "overview": overview.Overview(UUID(str(key)), streams.get_audience_visibility(audience)),
+        "overview": overview.Overview(UUID(str(key)), get_audience_visibility(audience)),
         "include_environments": include_environments,
     }
     return render_to_string("dashboard/_partials.html", context)
@@ -55,7 +55,7 @@ def render_incident_oldest_first(key: str, audience: str) -> str:
 
 def _render_incident(key: str, audience: str, *, oldest_first: bool) -> str:
     """Render the live fragments of the incident whose ID is `key`, or "" if the audience may not see it."""
-    if (visible_incident := streams.load_incident(key, audience)) is None:
+    if (visible_incident := load_incident(key, audience)) is None:
         return ""
     if visible_incident.merged_into_id:
         notice = {

@@ -10,15 +10,15 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
-from apps.accounts.permissions.checks import may
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import may
+from apps.deployments.models import Environment
 from apps.health.status import Health
-from apps.incidents.impact.environment_status import get_overall_health, list_statuses
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_overall_health, list_statuses
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.releases.targets.candidates import Target, explain_no_target, list_targets, select_proposal_target
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.recent_changes import SuggestedAction, Suggestion
+from apps.releases.targets import Target, explain_no_target, list_targets, select_proposal_target
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import SuggestedAction, Suggestion
 from apps.rollbacks.states import StageState
 
 

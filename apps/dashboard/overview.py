@@ -13,21 +13,20 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField, Max, OuterRef, Q, UUIDField, When
 
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import HAS_FAILED_VERIFICATION
-from apps.health.samples.readings import Point, get_recent_error_rates
+from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment
+from apps.health.samples import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.paging.models import Page
 from apps.readiness.results import ReadinessState
 from apps.releases.verdicts import build_has_verdict_filter
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.status_pages.models import Update
 from apps.timeline.models import Visibility as Audience
 

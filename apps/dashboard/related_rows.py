@@ -9,12 +9,12 @@ from django.db.models.functions import JSONObject
 
 from apps.approvals.models import PendingAcknowledgement
 from apps.core.database_functions import database_function
-from apps.deployments.models.services import Dependency, Environment
+from apps.deployments.models import Dependency, Environment
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident, Note, RetainedAssessment
+from apps.incidents.models import Incident, Note, RetainedAssessment
 from apps.paging.models import Page
 from apps.releases.still_running import annotate_rollback_origin
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from django.urls import path
 from apps.detection.source_alerts import find_source_alert
 from apps.rollbacks import urls as rollback_urls
 from apps.rollbacks.groups.views.proposal import new_group
-from apps.rollbacks.views.proposal import new_rollback
+from apps.rollbacks.views import new_rollback
 
 app_name = "rollbacks"
 urlpatterns = [

@@ -11,26 +11,30 @@ from django.db.models import Count, Max, Q
 from apps.accounts.models import Person
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
-from apps.deployments.models.scheduling import ReleaseWindow
-from apps.deployments.scheduling.windows import find_window
+from apps.deployments.models import ReleaseWindow
+from apps.deployments.scheduling import find_window
 from apps.health.status import Health
-from apps.incidents.causes.suspects import Suspect
-from apps.incidents.impact import scope
-from apps.incidents.impact.affected import AffectedNames, get_affected_names
-from apps.incidents.impact.environment_status import EnvironmentStatus, list_health, list_statuses
-from apps.incidents.impact.recovery import Recovery, get_recovery
-from apps.incidents.models.incidents import Incident
+from apps.incidents.causes import Suspect
+from apps.incidents.impact import (
+    AffectedNames,
+    EnvironmentStatus,
+    Recovery,
+    get_affected_names,
+    get_recovery,
+    get_runs_with_duplicates,
+    list_health,
+    list_statuses,
+)
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.rollbacks import incident_progress
-from apps.rollbacks.advice.remedies import Remedy, list_remedies
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_effects
-from apps.rollbacks.planning.effect_types import Effects
-from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
-from apps.rollbacks.progress.chart import ChartData, build_chart
+from apps.rollbacks.advice import Remedy, list_remedies
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes import get_effects
+from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
+from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
-from apps.status_pages.updates.posting import get_updates
+from apps.status_pages.updates import get_updates
 from apps.timeline.models import Visibility
 
 
@@ -84,7 +88,7 @@ class Situation:
         """The visible runs of the incident and of its duplicates, newest first."""
         if not self.related_rows.has_runs:
             return []
-        runs = scope.get_runs_with_duplicates(self.incident)
+        runs = get_runs_with_duplicates(self.incident)
         runs = runs.select_related("approval_request", "target", "environment__service", "group__joint_approval")
         return list(runs.prefetch_related("stages").order_by("-proposed_at"))
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.approvals.models import Rule
-from apps.approvals.rules.slots import expand_slots, join_names
-from apps.approvals.rules.vocabulary import IMPACTS, SEVERITIES
-from apps.incidents.impact import scope
-from apps.incidents.impact.reassessments import filter_confirmable
-from apps.incidents.models.incidents import Incident, RetainedAssessment
+from apps.approvals.rules import IMPACTS, SEVERITIES, expand_slots, join_names
+from apps.incidents.impact import filter_confirmable, get_environment_ids
+from apps.incidents.models import Incident, RetainedAssessment
 from apps.playbooks.models import Playbook
 
 
@@ -44,7 +42,7 @@ def _can_add_approvers(
     """Return whether a rule or playbook tells the earlier assessment from one that a rollback could now have."""
     lower_severities = {severity for severity in SEVERITIES if severity > assessment.severity}
     removed_impacts = set(assessment.impacts)
-    if not incident.resolved_at and assessment.environment_id in scope.get_environment_ids(incident):
+    if not incident.resolved_at and assessment.environment_id in get_environment_ids(incident):
         lower_severities &= {incident.approval_severity}
         removed_impacts -= incident.impacts
     for rule in rules:

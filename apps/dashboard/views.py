@@ -11,8 +11,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may_in_any_scope
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error
 from apps.core.list_pages import search_list
@@ -21,19 +20,17 @@ from apps.dashboard import feed, incident_page, overview
 from apps.dashboard.situation import Situation
 from apps.deployments.permissions import may_propose_somewhere
 from apps.getting_started.stages import get_setup_hint
-from apps.incidents.follow_ups.commitments import list_open_follow_ups
-from apps.incidents.impact import scope
-from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.follow_ups import list_open_follow_ups
+from apps.incidents.impact import ImpactChange, copy_for_viewer
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal, may_declare
-from apps.incidents.timeline import streams
-from apps.incidents.views.forms import DeclareForm
-from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
-from apps.people.audit_log.permissions import may_read_audit_log
-from apps.rollbacks.advice.triage_form import get_declaration_context
-from apps.status_pages.views.stakeholder_home import render_stakeholder_home
-from apps.timeline.live import stream
+from apps.incidents.timeline import overview_stream, page_stream, poll_incident, poll_overview
+from apps.incidents.views import DeclareForm, get_incident_or_404, get_internal_incident
+from apps.people.audit_log import may_read_audit_log
+from apps.rollbacks.advice import get_declaration_context
+from apps.status_pages.views import render_stakeholder_home
+from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 
 
@@ -59,7 +56,7 @@ def home(request: Request) -> HttpResponse:
     """Show the overview to internal viewers, and the current status to everyone else."""
     if not can_see_internal(request.person):
         return render_stakeholder_home(request)
-    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
+    cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     context = {
         "overview": overview.Overview(request.organisation.pk, get_internal_visibility(request.person)),
         "cursor": cursor,
@@ -84,13 +81,13 @@ def all_environments(request: Request) -> HttpResponse:
 
 @require_GET
 def home_stream(request: Request) -> StreamingHttpResponse:
-    return streams.overview_stream(request, "now")
+    return overview_stream(request, "now")
 
 
 @require_GET
 def home_poll(request: Request) -> HttpResponse:
     """Polling fallback for `home_stream`."""
-    return streams.poll_overview(request, "now")
+    return poll_overview(request, "now")
 
 
 @require_GET
@@ -144,7 +141,7 @@ def _declare_incident(request: Request, form: DeclareForm) -> Incident:
     if impact or additional_environments:
         affected_environments = [environment, *additional_environments]
         fields["environments"] = [ImpactChange(selected, impact) for selected in affected_environments]
-    return operations.declare_once(
+    return lifecycle.declare_once(
         request.organisation, by=request.person, service=environment.service, environment=environment, **fields
     )
 
@@ -155,8 +152,8 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     if not can_see_internal(request.person, incident):
         return redirect(incident.status_url)
-    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.person))
-    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
+    incident = copy_for_viewer(incident, get_internal_visibility(request.person))
+    cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     situation = Situation(incident, request.person)
     context = {
         **incident_page.build_viewer_context(situation, request.person, include_details="details" in request.GET),
@@ -172,15 +169,13 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def incident_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
-    return streams.page_stream(request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True))
+    return page_stream(request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True))
 
 
 @require_GET
 def incident_poll(request: Request, pk: UUID) -> HttpResponse:
     """Polling fallback for `incident_stream`."""
-    return streams.poll_incident(
-        request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True)
-    )
+    return poll_incident(request, _get_topic_name(request), get_internal_incident(request, pk, allow_merged=True))
 
 
 @require_GET

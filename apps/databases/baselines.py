@@ -14,11 +14,10 @@ from uuid import UUID
 from django.db.models import Min, Q, QuerySet
 
 from apps.databases.models import BaselineStatus, SchemaBaseline
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
-from apps.releases.identity.release_identity import ReleaseIdentity, has_same_code
-from apps.releases.targets.candidates import list_targets
+from apps.deployments.models import Environment, LivePeriod
+from apps.incidents.models import Incident
+from apps.releases.identity import ReleaseIdentity, has_same_code
+from apps.releases.targets import list_targets
 
 MAX_GO_LIVE_DELAY = timedelta(minutes=2)
 FOLLOW_UP_DELAYS = (timedelta(seconds=30), timedelta(minutes=2), timedelta(minutes=5))  # since go-live

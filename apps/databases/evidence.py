@@ -21,9 +21,9 @@ from apps.databases.models import (
 )
 from apps.databases.snapshots import parse_change
 from apps.databases.sources import get_bindings, get_database_key
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.providers.models import Connection
-from apps.releases.identity.release_identity import has_same_code
+from apps.releases.identity import has_same_code
 from rollback_portal.sdk.capabilities.catalogue import HISTORY_KEY_PREFIX
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 

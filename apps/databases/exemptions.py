@@ -16,18 +16,15 @@ from django.db.models import Exists, OuterRef, QuerySet
 from apps.accounts.dual_control import PendingChange, SensitiveChange, request_second_approval
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE_DESTRUCTION, PROPOSE
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ApplicationError, InvalidInputError, PermissionResult, deny
 from apps.databases import events
 from apps.databases.evidence import list_databases
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaComparison, SchemaExemption
 from apps.databases.sources import DATABASE_ROLES
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.services.archive_guard import require_active
-from apps.deployments.services.locks import lock_environment
-from apps.deployments.services.lookup import resolve_deployment_id
+from apps.deployments.services import lock_environment, require_active, resolve_deployment_id
 from apps.timeline.audit_log import record_event
 
 EXEMPTION_CHANGE_KIND = "schema.exemption"

@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 from apps.databases.evidence import list_databases
 from apps.databases.models import SchemaSource
 from apps.databases.reading import read_now
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.dependencies import DependencyFailure
 
 

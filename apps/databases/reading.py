@@ -28,10 +28,8 @@ from apps.databases import baselines, events, observed_changes, schedule, snapsh
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings, get_database_key
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Environment
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.deployments.models import Environment, LivePeriod
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -147,7 +145,7 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
 def _read_catalogue(connection: Connection) -> CatalogueSnapshot:
     provider = get_provider(connection.provider)
     assert isinstance(provider, SupportsCatalogue)
-    config = credentials.load_config(connection)
+    config = load_config(connection)
     release_connection()
     return provider.read_catalogue(config)
 

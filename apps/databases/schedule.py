@@ -18,10 +18,10 @@ from apps.core.task_isolation import process_each
 from apps.databases.models import SchemaSource
 from apps.databases.sources import get_active_bindings
 from apps.deployments import events as deployment_events
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.health.models import VerificationSample
 from apps.incidents import events as incident_events
-from apps.incidents.models.incidents import AffectedEnvironment
+from apps.incidents.models import AffectedEnvironment
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

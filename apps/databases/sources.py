@@ -8,9 +8,9 @@ from functools import cache
 
 from django.db.models import QuerySet
 
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import build_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.catalogue import SupportsCatalogue
 
@@ -31,7 +31,7 @@ def get_active_bindings() -> QuerySet[EnvironmentConnection]:
 def get_database_key(connection: Connection) -> str:
     """Return a digest that identifies the connection's database. It survives new credentials and a new role."""
     provider = registry.get_provider(connection.provider)
-    accounts = provider.accounts(credentials.build_config(connection, {}))
+    accounts = provider.accounts(build_config(connection, {}))
     # Prefer the provider's own identification of the database, which needs no credentials, to the raw settings.
     identity = [accounts[0].as_json()] if accounts else [connection.base_url, connection.settings]
     # A private address can mean a different server behind each runner.

@@ -14,7 +14,7 @@ from django.http.request import split_domain_port
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.demo import people
 from apps.demo.teams import TEAMS
 from apps.timeline.isolation.row_security import unrestricted

@@ -8,7 +8,7 @@ from apps.demo import practice_environment
 from apps.demo.history.data import SCENARIO_SERVICE
 from apps.demo.simulator_info import SimulatorInfo, get_account_url
 from apps.demo.teams import Team
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import lifecycle
 from apps.providers import registry
 from apps.providers.connections import credential_release, credentials, destinations

@@ -13,7 +13,7 @@ from apps.accounts.authentication import sessions
 from apps.accounts.events import PERSON_DEACTIVATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.demo.teams import TEAMS
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.timeline.audit_log import SYSTEM, record_event
 
 

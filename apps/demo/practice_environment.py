@@ -11,7 +11,7 @@ from apps.accounts.models import Organisation
 from apps.demo.history.verification import verify_release
 from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo, get_account_url
 from apps.demo.teams import Team
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.services import lifecycle
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections

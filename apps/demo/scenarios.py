@@ -29,21 +29,20 @@ from apps.demo.history.data import SCENARIO_SERVICE as SERVICE
 from apps.demo.history.verification import Outage, verify_release
 from apps.demo.simulator_info import get_account_url
 from apps.demo.teams import TEAMS
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.lifecycle import change_environment
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook, Revision
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.releases.tracking import host
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
-from apps.rollbacks import commands
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks import commands, proposals
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM
 
@@ -136,8 +135,8 @@ def start(kind: str) -> Rollback:
     )
     inputs = {"moment": (started_at - OUTAGE_DURATION).isoformat(timespec="minutes")} if kind == "data" else {}
     revision = _get_or_publish_playbook(scenario.playbook, engineer)
-    proposal = proposing.prepare(incident, by=engineer, revision=revision, target=good_release, inputs=inputs)
-    return proposing.propose(*proposal, review_first=True)
+    proposal = proposals.prepare(incident, by=engineer, revision=revision, target=good_release, inputs=inputs)
+    return proposals.propose(*proposal, review_first=True)
 
 
 @translate_simulator_errors()

@@ -37,13 +37,12 @@ from apps.demo.simulator_info import SimulatorAccount, SimulatorInfo
 from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, FORMER_RULE_NAMES, SUBSTITUTES, TEAM_RULES
 from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.demo.uptime import backfill_check_summaries
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.deployments.models.services import Deployment, Environment, ServiceComponent
+from apps.deployments.models import Deployment, Environment, MonitoringChange, ServiceComponent
 from apps.deployments.services import lifecycle
 from apps.detection import alert_rules, watches
 from apps.health.models import ProbeRound
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.people.roles import changes
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable

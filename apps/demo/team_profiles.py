@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
 from apps.demo.profile_data import ROLE_BY_ROTATION, TEAM_PROFILES, TeamProfile
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.scheduling import reservations, windows
 from apps.deployments.services import description, lifecycle
 from apps.incidents.lifecycle import terms

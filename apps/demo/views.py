@@ -19,7 +19,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.authentication import sessions
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.demo import access, bar, events, scenarios
 from apps.demo.faults import FAULT_OPTIONS, FaultControls, translate_simulator_errors
 from apps.demo.teams import TEAMS

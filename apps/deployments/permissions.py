@@ -5,12 +5,19 @@ from __future__ import annotations
 from datetime import datetime
 
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, PROPOSE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.checks import PermissionTarget, may, may_in_any_scope
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions import (
+    Actor,
+    PermissionTarget,
+    Principal,
+    Visibility,
+    get_internal_visibility,
+    get_scope,
+    get_visibility,
+    may,
+    may_in_any_scope,
+)
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models.services import Freeze, Service
+from apps.deployments.models import Freeze, Service
 
 
 def may_manage_services(person: Actor) -> PermissionResult:

@@ -11,14 +11,12 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_visibility, may_in_any_scope
 from apps.core.pickers.normalisation import normalise_name, sanitise_input
 from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.deployments.models.versions import list_spellings, strip_v_prefix
+from apps.deployments.models import Deployment, Environment, Service, list_spellings, strip_v_prefix
 from apps.deployments.permissions import get_release_visibility, may_freeze, may_freeze_somewhere, may_see_releases
-from apps.web.pickers.registry import picker_factory
+from apps.web.pickers import picker_factory
 
 PRODUCTION_FIRST = Case(When(kind="production", then=Value(0)), default=Value(1))
 

@@ -4,7 +4,7 @@ from apps.accounts.dual_control import register_change_handler
 from apps.deployments.freezes import shared_accounts
 from apps.deployments.production import account_history, separation, shared_connections
 from apps.deployments.services import lifecycle
-from apps.providers.connections.changes import AccountTracker, register_account_tracker
+from apps.providers.connections import AccountTracker, register_account_tracker
 
 # Editing a connection can point it at another provider account. Record which accounts production has used,
 # because a freeze also blocks other connections to them, and warn about such sharing.

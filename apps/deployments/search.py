@@ -10,13 +10,10 @@ from django.db.models import BooleanField, Case, CharField, Func, QuerySet, Valu
 from django.db.models.functions import Collate, Left
 from django.urls import reverse
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility
-from apps.deployments.models.services import Deployment, Service
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH, list_spellings
+from apps.accounts.permissions import Principal, filter_by_visibility
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Service, list_spellings
 from apps.deployments.permissions import get_release_visibility, may_see_releases
-from apps.web.search.query import SearchQuery
-from apps.web.search.registry import ResultKind, SearchResult, search_source
+from apps.web.search import ResultKind, SearchQuery, SearchResult, search_source
 
 MAX_RECENT_RELEASES = 500  # searched by any word; older releases are found by version or commit
 MAX_PREFIX_MATCHES = 1000

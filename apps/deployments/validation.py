@@ -11,11 +11,10 @@ from typing import TypedDict
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.verification import MAX_VERIFICATION_MINUTES
+from apps.deployments.models import MAX_VERIFICATION_MINUTES, ROLES
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.runners.probe_route import PUBLIC_PORTS, build_probe_route
+from apps.providers.runners import PUBLIC_PORTS, build_probe_route
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.timestamps import parse_timestamp
 

@@ -7,7 +7,7 @@ from typing import Annotated
 from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.detection import alert_rules, received_alerts
 from apps.detection.api import NewAlertRule, resolve_rule_fields
 from apps.detection.models import Alert, AlertOutcome, AlertState

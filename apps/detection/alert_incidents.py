@@ -14,15 +14,13 @@ from django.db.models import Exists, Model, OuterRef, Q
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection import alert_storage, detections, events
 from apps.detection.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
 from apps.detection.models import Alert, AlertOutcome, AlertRule, IncidentDetection
-from apps.incidents.impact import scope
-from apps.incidents.impact.impact_history import is_published
-from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, set_impacts
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.impact import ImpactChange, get_environment_ids, is_published, mark_affected_again, set_impacts
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
@@ -90,7 +88,7 @@ def attach_alert(alert_id: UUID, incident: Incident) -> None:
     connection = alerts.get().connection
     alert_storage.lock_alerts(connection)
     untracked = alerts.firing().filter(Q(incident=None) | Q(incident__resolved_at__isnull=False))
-    alert = untracked.filter(environment__in=scope.get_environment_ids(incident)).first()
+    alert = untracked.filter(environment__in=get_environment_ids(incident)).first()
     if alert is None:
         return
     if alert.rule and _would_escalate(alert.rule, incident):
@@ -298,7 +296,7 @@ def _reopen(environment: Environment, group: Sequence[Activation], description: 
     if environment.pk != incident.environment_id:
         description = ADDITIONAL_ENVIRONMENT_DESCRIPTION  # the incident's readers may not see this environment
     try:
-        return operations.reopen(incident, by=SYSTEM, reason=f"The alert is still firing. {description}")
+        return lifecycle.reopen(incident, by=SYSTEM, reason=f"The alert is still firing. {description}")
     except ApplicationError as error:  # such as another of its environments being archived
         logger.info("Declaring a new incident because %s cannot be reopened: %s", incident.reference, error)
         return None

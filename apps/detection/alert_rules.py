@@ -13,14 +13,13 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment
+from apps.deployments.services import require_active
 from apps.detection import events
 from apps.detection.models import AlertOutcome, AlertRule
-from apps.incidents.lifecycle.terms import parse_severity
+from apps.incidents.lifecycle import parse_severity
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.alerts import MAX_LABEL_LENGTH, clean_text, get_monitoring_failure

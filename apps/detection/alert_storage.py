@@ -12,7 +12,7 @@ from django.db.models.functions import Cast
 
 from apps.core.locks import advisory_lock
 from apps.detection.models import Alert, AlertRule
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.models import Event

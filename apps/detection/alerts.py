@@ -20,16 +20,16 @@ from django.db.models import QuerySet
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
-from apps.deployments.scheduling.maintenance import find_maintenance
-from apps.deployments.services.archive_guard import lock_if_active
+from apps.deployments.models import Environment
+from apps.deployments.scheduling import find_maintenance
+from apps.deployments.services import lock_if_active
 from apps.detection import alert_incidents, alert_storage, events
 from apps.detection.alert_incidents import Activation, record_alert_event
 from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
 from apps.detection.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
 from apps.detection.detections import lock_environment, request_batch_pages, request_page
 from apps.detection.models import Alert, AlertOutcome, AlertRule
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers import registry
 from apps.providers.models import Connection
 from rollback_portal.sdk.alerts import Alert as Notification

@@ -7,10 +7,9 @@ from typing import Annotated, Any
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
 from apps.core.exceptions import NotFoundError
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.detection import (
     alert_rules,
     conflict_of_interest,
@@ -24,7 +23,7 @@ from apps.detection.models import AlertRule, IncidentDetection, UserReport, Watc
 from apps.detection.schemas import AlertRuleResponse, DetectionResponse, MonitorResponse, UserReportResponse
 from apps.detection.trigger import MODE_LABELS
 from apps.incidents.duplicates import follow_merge, get_unmerged_or_404
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.web import rest_api

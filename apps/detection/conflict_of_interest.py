@@ -17,16 +17,14 @@ from apps.approvals.models import Vote
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
-from apps.deployments.models.monitoring import MONITORING_SOURCE
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import PUBLIC_URL_SOURCE
+from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment
 from apps.detection.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.measurement import get_counted_reports
 from apps.detection.models import PreApproval, Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState
 from apps.health.metrics import METRIC_ROLES
-from apps.health.samples.source_changes import match_connection_changes
-from apps.playbooks.definition.guidance import Trigger
+from apps.health.samples import match_connection_changes
+from apps.playbooks.definition import Trigger
 from apps.playbooks.models import Revision
 from apps.providers import events as connection_events
 from apps.timeline.audit_log import get_events_about

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents.models import Incident, Severity
 from apps.incidents.states import IncidentState
 
 CORRELATION_WINDOW = timedelta(minutes=30)

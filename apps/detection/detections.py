@@ -11,13 +11,13 @@ from django.db.models.functions import Coalesce, Now
 
 from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.correlation import Candidate, Signal, select_incident
 from apps.detection.models import Alert, IncidentDetection, PageRequest, UserReport
-from apps.incidents.impact.scope_changes import mark_affected_again
-from apps.incidents.lifecycle import corrections, operations
-from apps.incidents.models.incidents import Incident, IncidentQuerySet
+from apps.incidents import lifecycle
+from apps.incidents.impact import mark_affected_again
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.timeline.audit_log import SYSTEM, record_event
 
 USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked to the incident
@@ -122,7 +122,7 @@ def declare_incident(
     started_at = now
     if began_at and now - MAX_BACKDATING < began_at < now:
         started_at = began_at
-    incident = operations.declare(
+    incident = lifecycle.declare(
         environment.organisation,
         by=SYSTEM,
         title=title,
@@ -144,9 +144,9 @@ def declare_incident(
 def escalate(incident: Incident, *, description: str, severity: str, externally_visible: bool) -> Incident:
     """Raise the incident's severity and customer visibility to the signal's. Neither is ever lowered."""
     if severity < incident.severity:  # P0 is most severe
-        incident = operations.change_severity(incident, by=SYSTEM, severity=severity, reason=description)
+        incident = lifecycle.change_severity(incident, by=SYSTEM, severity=severity, reason=description)
     if externally_visible and not incident.externally_visible:
-        incident = corrections.correct(incident, by=SYSTEM, externally_visible=True)
+        incident = lifecycle.correct(incident, by=SYSTEM, externally_visible=True)
     return incident
 
 

@@ -13,11 +13,11 @@ from django.urls import reverse
 from django.utils.text import Truncator
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.models import Watch
 from apps.health.models import ReleaseObservation
-from apps.incidents.models.incidents import Incident
-from apps.releases.targets.candidates import resolve_target
+from apps.incidents.models import Incident
+from apps.releases.targets import resolve_target
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EventKind, ReasonDetails

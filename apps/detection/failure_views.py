@@ -11,11 +11,11 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.models.services import Deployment, Freeze
+from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.services.lookup import resolve_deployment_id
+from apps.deployments.services import resolve_deployment_id
 from apps.detection import one_click_rollback
-from apps.releases.targets.candidates import list_targets, select_proposal_target
+from apps.releases.targets import list_targets, select_proposal_target
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 

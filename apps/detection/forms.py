@@ -11,12 +11,12 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
 from apps.detection.pre_approvals import PreApprovalTerms
-from apps.incidents.models.incidents import Severity
-from apps.playbooks.editor.form_fields import ListField
+from apps.incidents.models import Severity
+from apps.playbooks.editor import ListField
 from apps.providers import registry
 from apps.providers.models import Connection
-from apps.providers.views.forms import call_with_form_errors
-from apps.web.pickers.registry import get_picker
+from apps.providers.views import call_with_form_errors
+from apps.web.pickers import get_picker
 
 SEVERITY_CHOICES = [(severity, f"{severity}") for severity in Severity.values]
 DURATION_CHOICES = [(7, "7 days"), (1, "1 day"), (31, "31 days")]

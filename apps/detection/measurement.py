@@ -10,7 +10,7 @@ from math import ceil
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
 from apps.detection.trigger import MetricReading
 from apps.detection.trigger_baseline import (
@@ -22,12 +22,10 @@ from apps.detection.trigger_baseline import (
 )
 from apps.health.definition import get_warm_up_end
 from apps.health.metrics import get_period_start, measure
-from apps.health.samples.rounds import RoundTotals, get_current_totals
-from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.definition.vocabulary import CHECK_BY_SIGNAL
+from apps.health.samples import RoundTotals, get_current_totals
+from apps.playbooks.definition import CHECK_BY_SIGNAL, Trigger
 from apps.providers import registry
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Provider
 
 MIN_WINDOW_MINUTES = 1.0
@@ -82,7 +80,7 @@ def _read_from_provider(
     provider = registry.get_provider(binding.connection.provider)
     try:
         check = provider.get_check(check_name)
-        config = credentials.load_config(binding.connection)
+        config = load_config(binding.connection)
     except KeyError:
         return MetricReading(f"{provider.name} does not provide this metric.")
     except (DecryptionError, EncryptionKeysError) as error:

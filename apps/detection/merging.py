@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db.models import Max
 
 from apps.detection.models import IncidentDetection
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 
 
 def move_signals(duplicate: Incident, survivor: Incident) -> None:

@@ -8,27 +8,24 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import require_active
 from apps.detection.correlation import Signal
 from apps.detection.detections import lock_environment, match_incident
 from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
-from apps.incidents.causes import release_evidence
-from apps.incidents.impact import scope
-from apps.incidents.impact.scope_changes import mark_affected_again
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident, IncidentQuerySet
+from apps.incidents import lifecycle
+from apps.incidents.causes import get_causes
+from apps.incidents.impact import focus_on_environment, mark_affected_again
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.permissions import may_declare, may_lead
 from apps.playbooks.library import get_definition
-from apps.releases.tracking import host_polling
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.available_playbooks import select_playbook_for_release
-from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.recent_changes import require_matching_default
-from apps.rollbacks.proposals import proposing
-from apps.rollbacks.proposals.declaration import get_default_severity
+from apps.rollbacks.planning import needs_target, require_matching_default, select_playbook_for_release
+from apps.rollbacks.proposals import get_default_severity
 from apps.rollbacks.states import FINAL_STATES
 
 
@@ -83,7 +80,7 @@ def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:
         )
     if rollback := find_pending_rollback(deployment):
         return ProposalResult(rollback.incident, rollback)
-    environment = host_polling.poll_host_now(deployment.environment)
+    environment = poll_host_now(deployment.environment)
     if environment.live_id != deployment.pk:
         raise ApplicationError(f"{deployment.version} is no longer live. Nothing was changed.", code="not_live")
 
@@ -106,7 +103,7 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
     if incident is None and not may_declare(by, environment):
         incident = open_incidents.first()  # the user cannot declare one, so use the latest rather than block them
     if incident is None:
-        incident = operations.declare(
+        incident = lifecycle.declare(
             environment.organisation,
             by=by,
             title=failure.title,
@@ -121,19 +118,17 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
 
     mark_affected_again(incident, environment, by=by)  # in case the environment was marked as recovered
     # Keep a release that is already blamed, on this incident or on a duplicate that was merged into it.
-    duplicates = release_evidence.get_causes().filter(merged_into=incident)
+    duplicates = get_causes().filter(merged_into=incident)
     if incident.suspect_id or duplicates.filter(suspect__isnull=False).exists():
         return incident
-    return operations.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
+    return lifecycle.identify(incident, by=by, suspect=failure.deployment, reason="It failed verification.")
 
 
 def _propose(incident: Incident, deployment: Deployment, environment: Environment, by: Person) -> Rollback:
     """Plan and propose a rollback of the deployment, or return the one that a concurrent request has proposed."""
     if stuck_release := environment.stuck_upgrade:  # the rollout of a newer release has stalled
         raise ApplicationError(f"The rollout of {stuck_release.version} is stuck. Select the release to restore.")
-    incident_in_environment = scope.focus_on_environment(
-        incident, environment
-    )  # an incident can affect several environments
+    incident_in_environment = focus_on_environment(incident, environment)  # an incident can affect several environments
     playbook_revision = select_playbook_for_release(incident_in_environment, deployment)
     if not needs_target(get_definition(playbook_revision), environment):
         target = deployment
@@ -141,7 +136,7 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
         target = resolve_failure_target(environment, incident, allow_unverified=True)
         require_matching_default(incident_in_environment, target)
-    proposal_input, plan_draft = proposing.prepare(
+    proposal_input, plan_draft = proposals.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )
 
@@ -149,4 +144,4 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         lock_environment(environment)  # a concurrent click may have finished planning first
         if pending_rollback := find_pending_rollback(deployment):
             return pending_rollback
-        return proposing.propose(proposal_input, plan_draft, review_first=True)
+        return proposals.propose(proposal_input, plan_draft, review_first=True)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.measurement import get_counted_reports
 from apps.detection.trigger import MAX_READING_GAP
-from apps.health.samples.rounds import list_failure_times
-from apps.playbooks.definition.guidance import Trigger
+from apps.health.samples import list_failure_times
+from apps.playbooks.definition import Trigger
 
 MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem
 

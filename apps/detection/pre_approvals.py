@@ -21,35 +21,30 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, FREEZE, PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
+from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.requests.pre_approvals import grant_from_pre_approval
-from apps.approvals.requests.satisfiability import get_unsatisfiable_reason
-from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action
-from apps.approvals.rules.matching import Situation, get_environment_scopes
+from apps.approvals.requests import Fact, get_unsatisfiable_reason, grant_from_pre_approval
+from apps.approvals.rules import PolicyDecision, Situation, evaluate_automatic_action, get_environment_scopes
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
-from apps.deployments.models.services import Environment
-from apps.deployments.production.account_usage import list_reached_environments
-from apps.deployments.services.monitoring_settings import describe_monitoring
+from apps.deployments.models import Environment
+from apps.deployments.production import list_reached_environments
+from apps.deployments.services import describe_monitoring
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
 from apps.health.definition import list_paths
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import Definition
+from apps.incidents.models import Incident
+from apps.playbooks.definition import Definition, build_playbook_rule, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.playbooks.views.presenters import describe_trigger
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.production_reach import get_production_roles, predict_targets, would_change
+from apps.playbooks.views import describe_trigger
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import get_production_roles, predict_targets, would_change
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 APPROVAL_KIND = "rollback.standing"
@@ -97,7 +92,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
 
     until = database_now() + timedelta(days=days)
     configuration_hash = fetch_configuration_hash(watch.environment)
-    approval_request = approval_requests.request_approval(
+    approval_request = requests.request_approval(
         organisation=watch.organisation,
         kind=APPROVAL_KIND,
         requester=by,
@@ -243,7 +238,7 @@ def may_end(by: Person | System, environment: Environment | None) -> PermissionR
 def end(pre_approval: PreApproval, *, by: Person | System, reason: str) -> PreApproval:
     """End a pre-approval immediately. A started run continues. Idempotent. Raises `ForbiddenError`."""
     may_end(by, pre_approval.approval_request.environment).raise_if_denied()
-    approval_requests.void_request(pre_approval.approval_request, by=by, reason=reason)
+    requests.void_request(pre_approval.approval_request, by=by, reason=reason)
     pre_approval = PreApproval.objects.select_for_update(no_key=True).get(pk=pre_approval.pk)
     if pre_approval.ended_at is None:
         _close(pre_approval, by, reason)

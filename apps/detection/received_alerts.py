@@ -11,12 +11,11 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
 from apps.core.list_pages import split_query
 from apps.detection import alert_rules
 from apps.detection.models import Alert, AlertOutcome, AlertQuerySet, AlertRule
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 
 MAX_OTHER_FIRINGS = 10

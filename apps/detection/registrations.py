@@ -1,10 +1,10 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.approvals.requests import register_decision_handlers
 from apps.detection import alerts, failed_verifications, merging, pre_approvals, thresholds
 from apps.health.status import register_measurement_source
-from apps.incidents.lifecycle.merging import register_merge_handler
-from apps.providers.connections.webhooks import hook_received
+from apps.incidents.lifecycle import register_merge_handler
+from apps.providers.connections import hook_received
 
 # Approval requests: called when the last vote decides a request, or when it expires.
 register_decision_handlers(

@@ -12,10 +12,8 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import filter_visible_to
-from apps.approvals.requests.pre_approvals import find_ineligible_approvers, format_approver_names
+from apps.accounts.permissions import Principal, filter_visible_to, may
+from apps.approvals.requests import find_ineligible_approvers, format_approver_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
@@ -24,9 +22,9 @@ from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
 from apps.detection.watches import get_verification_blocker, list_triggers
-from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.definition import Trigger
 from apps.playbooks.library import get_definition
-from apps.playbooks.views.presenters import describe_trigger
+from apps.playbooks.views import describe_trigger
 
 MAX_RECENT_DETECTIONS = 10
 

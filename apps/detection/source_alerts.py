@@ -6,7 +6,7 @@ from uuid import UUID
 from apps.accounts.models import Person
 from apps.detection.alert_incidents import attach_alert
 from apps.detection.received_alerts import get_visible_alerts
-from apps.rollbacks.proposals.declaration import SourceAlert
+from apps.rollbacks.proposals import SourceAlert
 
 
 def find_source_alert(person: Person, alert_id: UUID) -> SourceAlert | None:

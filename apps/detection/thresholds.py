@@ -11,14 +11,13 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from apps.core.clock import is_recent
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
 from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
 from apps.detection.watch_polling import list_triggers
 from apps.health.status import ERROR_RATE, Measurement
-from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.definition.vocabulary import TriggerLevel
+from apps.playbooks.definition import Trigger, TriggerLevel
 
 
 def _get_measurement(watch: Watch, trigger: Trigger, now: datetime) -> Measurement | None:

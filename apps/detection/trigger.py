@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.detection.trigger_baseline import MetricHistory
-from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.definition import Trigger
 
 OFF, SUGGEST, AUTO = "off", "suggest", "auto"
 # What happens when a trigger is met: nothing, an approval request, or an automatic start if pre-approved.

@@ -15,12 +15,12 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.metrics import ERROR_RATE_CHECK, LATENCY_CHECK, get_period_start
 from apps.health.models import VerificationSample
 from apps.health.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES
 from apps.health.window import MINUTE
-from apps.releases.verification.baseline import is_faulty, is_known_good, load_live_baseline
+from apps.releases.verification import is_faulty, is_known_good, load_live_baseline
 from rollback_portal.sdk.contract import CheckResult
 
 MAX_READINGS = 120  # one hour of polls

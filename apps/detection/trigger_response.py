@@ -17,7 +17,7 @@ from django.db.models import Q
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.events import VERIFICATION_REQUESTED
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
@@ -32,24 +32,26 @@ from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE
-from apps.health.samples.source_changes import find_last_change
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident, Severity
-from apps.playbooks.definition.effects import EffectKind
-from apps.playbooks.definition.guidance import Trigger
+from apps.health.samples import find_last_change
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident, Severity
+from apps.playbooks.definition import EffectKind, Trigger
 from apps.playbooks.library import get_definition
-from apps.playbooks.views.presenters import describe_trigger
+from apps.playbooks.views import describe_trigger
 from apps.releases.dependencies import check_databases
-from apps.releases.targets.candidates import resolve_target
-from apps.releases.tracking import host_polling
-from apps.releases.verification.baseline import began_during_outage, follows_failed_release
+from apps.releases.targets import resolve_target
+from apps.releases.tracking import poll_host_now
+from apps.releases.verification import began_during_outage, follows_failed_release
+from apps.rollbacks import proposals
 from apps.rollbacks.environment_queue import is_only_monitoring
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.models.stored_types import Finding
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.recent_changes import find_suggestion_finding, require_matching_default
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.models import Finding, Rollback
+from apps.rollbacks.planning import (
+    PlanDraft,
+    ProposalInput,
+    find_suggestion_finding,
+    needs_target,
+    require_matching_default,
+)
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -91,7 +93,7 @@ def handle_met_trigger(
         _record_failure(watch, reason)
         return None
     try:
-        watch.environment = host_polling.poll_host_now(environment)  # refresh which release is live
+        watch.environment = poll_host_now(environment)  # refresh which release is live
         # The default target is the latest eligible release from before the incident.
         resolve = partial(resolve_target, watch.environment, None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
@@ -134,7 +136,7 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
     The rollback starts at once if it was approved in advance and nothing suggests another cause. Otherwise it waits
     for approval. Return None if no rollback was proposed.
     """
-    watch.environment = host_polling.poll_host_now(watch.environment)  # ask the provider which release is live now
+    watch.environment = poll_host_now(watch.environment)  # ask the provider which release is live now
     is_superseded = find_pre_approved_failure(watch) != failure
     if is_superseded:
         return None
@@ -232,13 +234,13 @@ def _propose_rollback(
     target = watch.environment.live
     if target is None or needs_target(get_definition(revision), watch.environment):
         target = resolve_default_target()
-        require_matching_default(scope.focus_on_environment(incident, watch.environment), target)
+        require_matching_default(focus_on_environment(incident, watch.environment), target)
     if not check_databases(watch.environment):
         return None
     pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
     # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
     requester = pre_approval.approval_request.requester if pre_approval else watch.person
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         incident,
         by=requester,
         revision=revision,
@@ -253,7 +255,7 @@ def _propose_rollback(
 
     try:
         with transaction.atomic():
-            rollback = proposing.propose(proposal_input, draft, causes=involved_people)
+            rollback = proposals.propose(proposal_input, draft, causes=involved_people)
             if pre_approval and doubt:
                 record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt)
             elif pre_approval:

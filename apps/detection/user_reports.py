@@ -7,15 +7,14 @@ from uuid import UUID
 from django.db import transaction
 
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment
+from apps.deployments.services import require_active
 from apps.detection import events
 from apps.detection.models import UserReport
-from apps.incidents.impact.scope import get_environment_ids
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 

@@ -9,7 +9,7 @@ from apps.accounts.models import Person
 from apps.core.exceptions import NotFoundError
 from apps.detection import events
 from apps.detection.models import IncidentDetection
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import record_event
 

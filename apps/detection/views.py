@@ -11,9 +11,9 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_queryset
@@ -29,9 +29,9 @@ from apps.detection.forms import (
 )
 from apps.detection.models import AlertRule, Watch
 from apps.detection.trigger import MODE_LABELS
-from apps.incidents.views.lookup import get_internal_incident
-from apps.rollbacks.models.runs import Rollback
-from apps.web.pickers.registry import get_picker
+from apps.incidents.views import get_internal_incident
+from apps.rollbacks.models import Rollback
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 

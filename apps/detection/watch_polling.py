@@ -35,7 +35,7 @@ from apps.detection.trigger import (
 )
 from apps.detection.trigger_baseline import MetricHistory
 from apps.detection.watches import list_triggers
-from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.definition import Trigger
 
 POLL_INTERVAL = timedelta(seconds=30)
 CLAIM_DURATION = timedelta(minutes=2)  # if a worker dies mid-poll, another can claim the watch after this

@@ -7,24 +7,22 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment
+from apps.deployments.services import require_active
 from apps.detection import events, pre_approvals
 from apps.detection.measurement import is_readable
 from apps.detection.models import Watch
 from apps.detection.pre_approvals import PreApprovalTerms
 from apps.detection.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
-from apps.incidents.lifecycle.terms import parse_severity
-from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import PlaybookKind
+from apps.incidents.lifecycle import parse_severity
+from apps.playbooks.definition import Definition, PlaybookKind, Trigger
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
-from apps.playbooks.views.presenters import describe_trigger
-from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify
+from apps.playbooks.views import describe_trigger
+from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
 from apps.timeline.audit_log import record_event
 
 DEFAULT_PLAYBOOK_SLUG = "instant-rollback"  # built in, and needs only a hosting connection

@@ -9,7 +9,7 @@ from django.db.models import QuerySet
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.drills import calendar_feed, lifecycle
 from apps.drills.models import Calendar, Drill, Outcome
 from apps.drills.schemas import (

@@ -12,10 +12,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core import icalendar, signed_links
 from apps.core.exceptions import ApplicationError, NotFoundError
-from apps.deployments.freezes.calendar_events import iter_freeze_events
+from apps.deployments.freezes import iter_freeze_events
 from apps.drills import events
 from apps.drills.models import Calendar
 from apps.drills.upcoming import UpcomingDrill, list_upcoming

@@ -8,16 +8,16 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models import ROLES
 from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome
 from apps.drills.pickers import get_drill_environments, get_non_production_environments, get_required_roles
 from apps.drills.unattended.schedules import MAX_DAYS
 from apps.playbooks.models import Playbook
-from apps.web.pickers.registry import get_picker, with_search_url
+from apps.web.pickers import get_picker, with_search_url
 
 MAX_INELIGIBLE_ENVIRONMENTS = 10
 

@@ -9,21 +9,21 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_visibility
-from apps.approvals.rules.matching import is_production
+from apps.accounts.permissions import get_visibility
+from apps.approvals.rules import is_production
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.deployments.production.account_usage import get_roles_reaching_production
+from apps.deployments.models import Environment
+from apps.deployments.production import get_roles_reaching_production
 from apps.drills import events
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import OPEN_STATES, DrillState, transition
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident, Severity
 from apps.incidents.permissions import may_declare
 from apps.incidents.plain_text import clean_text
-from apps.playbooks.definition.playbook import ActionStep
+from apps.playbooks import lifecycle as playbook_lifecycle
+from apps.playbooks.definition import ActionStep
 from apps.playbooks.library import get_definition
-from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.event_kinds import EventKind
@@ -91,7 +91,7 @@ def begin(drill: Drill, *, by: Person | System, environment: Environment) -> Dri
     """Declare the drill's incident. The caller has checked the environment, and holds a transaction."""
     playbook = drill.playbook
     transition(drill, DrillState.UNDER_WAY)
-    drill.incident = operations.declare(
+    drill.incident = lifecycle.declare(
         environment.organisation,
         by=by,
         title=f"Drill: {playbook.name}"[:200],
@@ -123,12 +123,12 @@ def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
     lessons = clean_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.HELD)  # completed
     if drill.incident and drill.incident.resolved_at is None:
-        operations.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
+        lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
     drill.outcome = outcome
     drill.lessons = lessons
     drill.ended_at = timezone.now()
     drill.save()
-    upkeep.record_use(drill.playbook_id, ended_at=drill.ended_at, in_production=False)
+    playbook_lifecycle.record_use(drill.playbook_id, ended_at=drill.ended_at, in_production=False)
     outcome_label = Outcome(outcome).label.lower()
     _record_drill_event(events.COMPLETED, drill, by, outcome=outcome_label, lessons=lessons)
     return drill
@@ -143,7 +143,7 @@ def cancel(drill: Drill, *, by: Person, reason: str) -> Drill:
     reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.CALLED_OFF)
     if drill.incident and drill.incident.resolved_at is None:
-        operations.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
+        lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
     drill.ended_at = timezone.now()
     drill.save()
     _record_drill_event(events.CANCELLED, drill, by, reason=reason)

@@ -6,13 +6,12 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import may_in_any_scope
+from apps.deployments.models import Environment, non_production_filter
 from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
-from apps.web.pickers.registry import picker_factory
+from apps.web.pickers import picker_factory
 
 
 def get_required_roles(playbook: Playbook) -> frozenset[str]:

@@ -1,10 +1,10 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
+from apps.approvals.requests import register_decision_handlers
 from apps.detection import pre_approvals
 from apps.drills import lifecycle
 from apps.drills.unattended import schedules
-from apps.incidents.lifecycle.merging import register_merge_blocker
+from apps.incidents.lifecycle import register_merge_blocker
 
 # Unattended drills, which are approved in advance and then run on a schedule without an operator.
 register_decision_handlers(

@@ -16,7 +16,7 @@ from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
 from apps.drills.states import DrillState
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
-from apps.incidents.follow_ups.next_step import DueItem
+from apps.incidents.follow_ups import DueItem
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.scoped_channels import find_connection
 

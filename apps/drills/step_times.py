@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback, Step
 
 SLOW_FACTOR = 1.5  # times the typical duration
 MIN_SLOW_MARGIN = timedelta(seconds=5)  # ignores jitter on very short steps

@@ -10,7 +10,7 @@ from uuid import UUID
 from apps.accounts.models import Organisation, Person
 from apps.drills.models import Drill
 from apps.drills.states import OPEN_STATES, DrillState
-from apps.playbooks.definition.drill_dates import add_drill_interval, get_next_drill_date
+from apps.playbooks.definition import add_drill_interval, get_next_drill_date
 from apps.playbooks.library import PublishedPlaybook, list_published
 
 SCHEDULE_HORIZON = timedelta(days=366)

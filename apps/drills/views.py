@@ -17,8 +17,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to, may_in_any_scope
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.forms import ReasonForm, add_form_error, clean_or_raise

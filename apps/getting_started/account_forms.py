@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.connections.cloud_identity import get_external_id
-from apps.providers.views.forms import CredentialsForm, build_connection_field
+from apps.providers.connections import get_external_id
+from apps.providers.views import CredentialsForm, build_connection_field
 from rollback_portal.sdk.contract import Provider
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 

@@ -7,13 +7,17 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from apps.core.exceptions import InvalidInputError
-from apps.providers.connections.cloud_identity import add_identity
-from apps.providers.connections.config_files import import_config_file
-from apps.providers.connections.credential_release import exposes_portal_identity
-from apps.providers.connections.validate import clean_base_url, clean_fields, reject_shared_account
+from apps.providers.connections import (
+    add_identity,
+    clean_base_url,
+    clean_fields,
+    exposes_portal_identity,
+    import_config_file,
+    reject_shared_account,
+)
 from apps.providers.models import Runner
 from apps.providers.registry import list_providers
-from apps.providers.runners.channel import build_discovery_channel
+from apps.providers.runners import build_discovery_channel
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource, SupportsDiscovery
 from rollback_portal.sdk.contract import ConnectionConfig, Provider
 from rollback_portal.sdk.declarations import Field

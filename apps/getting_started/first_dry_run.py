@@ -5,7 +5,7 @@ from __future__ import annotations
 from apps.accounts.models import Person
 from apps.getting_started.stages import OnboardingProgress
 from apps.playbooks.models import Revision
-from apps.rollbacks.advice.dry_run import DryRun, simulate_in
+from apps.rollbacks.advice import DryRun, simulate_in
 
 
 def plan_first_rollback(person: Person) -> DryRun | None:

@@ -11,7 +11,7 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Role
-from apps.approvals.rules.approvers import list_approver_roles
+from apps.approvals.rules import list_approver_roles
 from apps.getting_started.account_forms import AccountForm
 from apps.getting_started.discovery import (
     ResourceChoice,
@@ -20,14 +20,17 @@ from apps.getting_started.discovery import (
     get_token_field,
     list_discovery_providers,
 )
-from apps.people.roles.staffing import find_unused_roles
-from apps.people.roles.widgets import RoleSelect
-from apps.providers.connections.config_files import get_setup_guide, import_config_file
+from apps.people.roles import RoleSelect, find_unused_roles
+from apps.providers.connections import get_setup_guide, import_config_file
 from apps.providers.models import Runner
 from apps.providers.registry import get_provider
-from apps.providers.views.forms import SecretTextarea, call_with_form_errors, render_field_help
-from apps.providers.views.runner_forms import build_runner_field
-from apps.providers.views.tiles import ProviderTile
+from apps.providers.views import (
+    ProviderTile,
+    SecretTextarea,
+    build_runner_field,
+    call_with_form_errors,
+    render_field_help,
+)
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import ConnectionConfig, Provider
 

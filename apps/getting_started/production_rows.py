@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Environment, EnvironmentConnection
-from apps.deployments.services.runner_assignments import find_unmonitored_url
+from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.services import find_unmonitored_url
 from apps.getting_started.stages import ACTIONABLE_LEVELS
-from apps.health.samples.readings import list_latest_rounds
-from apps.providers.connections.findings import parse_findings
+from apps.health.samples import list_latest_rounds
+from apps.providers.connections import parse_findings
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.contract import Finding

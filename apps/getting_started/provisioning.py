@@ -10,14 +10,13 @@ from django.utils.text import slugify
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import validation
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Environment, Service
-from apps.deployments.services import lifecycle as services
+from apps.deployments.models import Environment, Service, non_production_filter
+from apps.deployments.services import change_environment, create_environment, create_service
 from apps.getting_started.discovery import ResourceChoice
-from apps.providers.connections import lifecycle as connections
+from apps.providers.connections import add_connection, run_connection_check
 from apps.providers.models import Connection
-from apps.providers.runners.probe_route import build_probe_route
-from apps.releases.targets.probe import probe_targets
+from apps.providers.runners import build_probe_route
+from apps.releases.targets import probe_targets
 
 
 @dataclass(frozen=True)
@@ -37,7 +36,7 @@ def connect_production(organisation: Organisation, choice: ResourceChoice, *, by
     warnings = []
     with transaction.atomic():
         connection = _create_connection(organisation, choice, by)
-        service = services.create_service(
+        service = create_service(
             organisation, by=by, slug=_get_unique_slug(organisation, resource.name), name=resource.name[:120]
         )
         route = build_probe_route(connection)
@@ -46,14 +45,14 @@ def connect_production(organisation: Organisation, choice: ResourceChoice, *, by
         except InvalidInputError as error:
             url = ""
             warnings.append(f"The URL of {service.name} was not saved. {error}")
-        environment = services.create_environment(
+        environment = create_environment(
             service,
             by=by,
             name="production",
             public_url=url,
             connections={"hosting": connection},
         )
-    connections.run_connection_check(connection, by=by)
+    run_connection_check(connection, by=by)
     probe_targets(environment)
     environment.refresh_from_db()
     return ConnectedProduction(environment, warnings)
@@ -67,13 +66,13 @@ def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: 
             Environment.objects.active().filter(organisation=organisation).exclude(non_production_filter())
         )
         for environment in production_environments.exclude(connections__role=role).order_by("pk"):
-            services.change_environment(environment, by=by, connections={role: connection})
-    return connections.run_connection_check(connection, by=by)
+            change_environment(environment, by=by, connections={role: connection})
+    return run_connection_check(connection, by=by)
 
 
 def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Person) -> Connection:
     base_name = f"{choice.provider.name} {choice.resource.name}"[:110]  # leaves room for a numeric suffix
-    return connections.add_connection(
+    return add_connection(
         organisation,
         by=by,
         name=_get_unique_name(organisation, base_name),

@@ -13,16 +13,20 @@ from django.urls import reverse
 
 from apps.accounts.models import Membership, Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import Rule
-from apps.approvals.rules.approvers import get_approvers, get_participants, list_approver_roles
+from apps.approvals.rules import get_approvers, get_participants, list_approver_roles
 from apps.core.database_functions import database_function
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
-from apps.people.users.duplicate_accounts import unconfirmed_link_filter
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, non_production_filter
+from apps.people.users import unconfirmed_link_filter
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
-from apps.releases.targets.candidates import Target, list_targets, select_proposal_target
-from apps.releases.targets.eligibility import MAY_BE_KNOWN_GOOD, filter_default_targets
+from apps.releases.targets import (
+    MAY_BE_KNOWN_GOOD,
+    Target,
+    filter_default_targets,
+    list_targets,
+    select_proposal_target,
+)
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
 ACTIONABLE_LEVELS = ("error", "warning")  # levels of connection findings that need attention

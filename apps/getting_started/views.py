@@ -14,14 +14,14 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle as people
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
-from apps.deployments.models.services import Environment
-from apps.deployments.services.lifecycle import change_environment
-from apps.deployments.views.monitoring_forms import MonitoringForm
+from apps.deployments.models import Environment
+from apps.deployments.services import change_environment
+from apps.deployments.views import MonitoringForm
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.discovery import ResourceChoice, list_discovery_providers
 from apps.getting_started.forms import (
@@ -35,12 +35,10 @@ from apps.getting_started.forms import (
 from apps.getting_started.production_rows import build_production_rows
 from apps.getting_started.stages import OnboardingProgress
 from apps.health.metrics import METRIC_ROLES
-from apps.people.users.invitations import is_email_configured, send_and_report
+from apps.people.users import is_email_configured, send_and_report
 from apps.providers.models import RunnerState
-from apps.providers.views import tiles
-from apps.providers.views.forms import call_with_form_errors
-from apps.providers.views.runner_forms import list_selectable_runners
-from apps.releases.targets import hosted_releases
+from apps.providers.views import call_with_form_errors, get_tile_query, list_selectable_runners, search_tiles
+from apps.releases.targets import import_releases, list_importable_releases
 from apps.web.requests import Request
 from apps.web.rest_api import resolve_reference
 
@@ -112,7 +110,7 @@ def create_targets(request: Request) -> HttpResponse:
     environments = Environment.objects.select_related("service", "live")
     environment = resolve_reference(environments, request, "environment", pk=form["environment"].value() or "")
     references = clean_or_raise(form)["releases"]
-    hosted_releases.import_releases(environment, references, by=request.person)
+    import_releases(environment, references, by=request.person)
     return redirect("getting_started:start")
 
 
@@ -197,10 +195,10 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
     has_errors = request.method == "POST" and any(form.errors for form in forms.values())
     progress = OnboardingProgress(request.person, query_host=True)
     environment = progress.hosted_environments.first()
-    query = tiles.get_tile_query(request)  # the text in the provider search box
+    query = get_tile_query(request)  # the text in the provider search box
     import_candidates = None
     if environment and not progress.has_eligible_target:
-        import_candidates = hosted_releases.list_importable_releases(environment)
+        import_candidates = list_importable_releases(environment)
 
     optional_roles = []  # the connections besides hosting, such as chat
     for role, title in OPTIONAL_ROLES.items():
@@ -212,7 +210,7 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
     should_auto_refresh = bool(production_rows) and all(row.is_runner_hosted for row in production_rows)
     context = {
         "query": query,
-        "tiles": tiles.search_tiles(query) if query else [],
+        "tiles": search_tiles(query) if query else [],
         "progress": progress,
         "production_rows": production_rows,
         "is_live": should_auto_refresh,

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from urllib.parse import urljoin
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 HOME_PATH = "/"
 MAX_REQUESTS_PER_ROUND = 30

@@ -6,11 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem, VerificationSample
 from apps.providers import registry
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Provider
 
 METRIC_ROLES = ("metrics", "errors")
@@ -43,7 +42,7 @@ def load_metric_sources(environment: Environment) -> list[MetricSource]:
     for binding in _list_metric_bindings(environment):
         provider = registry.get_provider(binding.connection.provider)
         try:
-            sources.append(MetricSource(binding.role, provider, credentials.load_config(binding.connection), threshold))
+            sources.append(MetricSource(binding.role, provider, load_config(binding.connection), threshold))
         except (DecryptionError, EncryptionKeysError) as error:
             sources.append(MetricSource(binding.role, provider, None, threshold, str(error)))
     return sources

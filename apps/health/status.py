@@ -14,8 +14,7 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.core.hooks import HookList
-from apps.deployments.models.live_sources import list_crashing_processes
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment, list_crashing_processes
 from apps.health.samples import readings
 
 ERROR_RATE = "error_rate"

@@ -16,12 +16,11 @@ from django.db.models import OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce
 from django.http import HttpRequest
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility, get_visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Actor, Visibility, filter_by_visibility, get_visibility
 from apps.core.base_path import is_api_path, with_base_path
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError
-from apps.incidents.models.incidents import Incident
-from apps.web.rest_api.references import get_or_404, get_viewer
+from apps.incidents.models import Incident
+from apps.web.rest_api import get_or_404, get_viewer
 
 MERGED_CODE = "incident_merged"
 

@@ -7,11 +7,10 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import get_permissions, may, may_in_any_scope
+from apps.accounts.permissions import Actor, get_permissions, may, may_in_any_scope
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import System
 
 RULE_FIELDS = frozenset({"severity", "externally_visible", "affected_users_percent", "privacy_at_risk"})

@@ -8,12 +8,12 @@ from django.db.models import F
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.pickers.picker import Choice, QuerySetPicker
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
-from apps.web.pickers.registry import picker_factory
+from apps.web.pickers import picker_factory
 
 REFERENCE_RE = re.compile(r"\s*(?:INC[- ]?|#)?([0-9]{1,9})(?:\s*\Z|\s+·)", re.IGNORECASE)
 

@@ -1,6 +1,6 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.deployments.services.archiving import register_archive_blocker
+from apps.deployments.services import register_archive_blocker
 from apps.incidents.follow_ups import commitments
 from apps.incidents.lifecycle import archive_blockers, ineligible_commanders
 

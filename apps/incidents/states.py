@@ -11,7 +11,7 @@ from django.db.models import TextChoices
 from apps.core.exceptions import ApplicationError
 
 if TYPE_CHECKING:
-    from apps.incidents.models.incidents import Incident
+    from apps.incidents.models import Incident
 
 
 class IncidentState(TextChoices):

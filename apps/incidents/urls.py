@@ -12,7 +12,7 @@ from apps.incidents.views import (
     notes,
     terms,
 )
-from apps.web.bulk_import.views import import_page
+from apps.web.bulk_import import import_page
 
 urlpatterns = [
     path("incidents/", incidents.incident_list, name="incidents"),

@@ -29,10 +29,10 @@ from django.db.models import (
 )
 from django.db.models.functions import Coalesce, Least, TruncMonth
 
-from apps.accounts.permissions.visibility import filter_by_visibility
-from apps.deployments.models.environment_kinds import non_production_filter
+from apps.accounts.permissions import filter_by_visibility
+from apps.deployments.models import non_production_filter
 from apps.incidents.duplicates import build_incident_filter, select_survivor_field
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.metrics.definitions import (
     AFFECTED_USERS,
     FALSE_ALARM_RATE,
@@ -45,8 +45,8 @@ from apps.metrics.definitions import (
     Metric,
 )
 from apps.metrics.selection import Selection
-from apps.rollbacks.models.runs import FollowUpStage, Rollback
-from apps.rollbacks.outcomes.data_loss import alias_lost_data
+from apps.rollbacks.models import FollowUpStage, Rollback
+from apps.rollbacks.outcomes import alias_lost_data
 from apps.rollbacks.states import RollbackState, StageState
 
 MONTH, SERVICE, SEVERITY, PLAYBOOK = "month", "service", "severity", "playbook"

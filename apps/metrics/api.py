@@ -8,10 +8,9 @@ from typing import Annotated, Literal
 from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may_in_any_scope
 from apps.core.exceptions import NotFoundError
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.metrics import export
 from apps.metrics.aggregation import select_cases
 from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric

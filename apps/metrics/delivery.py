@@ -18,21 +18,19 @@ from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When, 
 from django.db.models.functions import Least
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.incidents.causes.release_evidence import get_causes
+from apps.accounts.permissions import Visibility, filter_by_visibility
+from apps.deployments.models import Deployment, Environment, Service, non_production_filter
+from apps.incidents.causes import get_causes
 from apps.incidents.duplicates import select_survivor_field
-from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import copy_for_viewer
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import copy_for_viewer, get_recovery
+from apps.incidents.models import Incident
 from apps.metrics.definitions import TIME_TO_ROLLBACK
 from apps.metrics.report import to_number
 from apps.metrics.selection import Selection
-from apps.releases.tracking.live_release import MAX_CLOCK_SKEW
+from apps.releases.tracking import MAX_CLOCK_SKEW
 from apps.releases.verdicts import filter_service_wide_rollbacks
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
 
 

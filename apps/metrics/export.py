@@ -9,13 +9,13 @@ from uuid import UUID
 
 from django.urls import reverse
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.metrics.aggregation import METRIC_SOURCES, select_incidents
 from apps.metrics.definitions import Metric
 from apps.metrics.delivery import DeliveryMetrics
 from apps.metrics.metric_targets import MetricTarget
 from apps.metrics.report import NO_DATA, Report, ReportRow
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 CSV_COLUMNS = ("group", "figure", "unit", "cases", "value", "nine_of_ten", "target", "state")
 WHOLE_PERIOD_LABEL = "whole period"

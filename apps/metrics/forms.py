@@ -10,15 +10,15 @@ from django import forms
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.metrics.definitions import METRICS
 from apps.metrics.metric_targets import MetricTarget
 from apps.metrics.selection import PRACTICE, PRODUCTION, Selection, build_selection
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 ENVIRONMENT_KIND_CHOICES = [(PRODUCTION, "Production"), (PRACTICE, "Non-production")]
 

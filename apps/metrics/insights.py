@@ -11,7 +11,7 @@ from statistics import median
 from django.db.models import Count
 from django.utils import timezone
 
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.metrics.aggregation import select_cases, select_incidents
 from apps.metrics.chart_data import Column, ColumnChart, Series
 from apps.metrics.definitions import TIME_TO_ROLLBACK

@@ -9,13 +9,12 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.metrics import events
 from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric
 from apps.metrics.models import Targets
-from apps.playbooks.definition import guidance
+from apps.playbooks import definition
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import record_event
@@ -79,7 +78,7 @@ def set_targets(
     return new_targets
 
 
-def _read_targets(targets: Targets | guidance.Targets | None, source: str) -> dict[str, MetricTarget]:
+def _read_targets(targets: Targets | definition.Targets | None, source: str) -> dict[str, MetricTarget]:
     """Return the targets that an organisation or a playbook sets, by metric name."""
     values = {metric.name: getattr(targets, metric.target_field, None) for metric in METRICS}
     return {name: MetricTarget(float(value), source) for name, value in values.items() if value}

@@ -6,15 +6,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.approvals.rules import join_names
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.metrics.aggregation import MONTH, OVERALL, GroupKey, MetricStats, aggregate_metrics
 from apps.metrics.definitions import METRICS, Metric
 from apps.metrics.metric_targets import MetricTarget, get_effective_targets
 from apps.metrics.selection import Selection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 MET, NEAR, MISSED, NO_DATA = "met", "near", "missed", "nothing"
 

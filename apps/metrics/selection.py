@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 

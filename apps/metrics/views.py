@@ -10,7 +10,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.list_pages import ListPage, search_list, update_query_string
 from apps.metrics import export, insights, metric_targets

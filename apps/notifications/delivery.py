@@ -28,7 +28,7 @@ from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
 from apps.notifications.send_methods import SendMethod
-from apps.providers.connections import credentials
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.row_security import release_connection
@@ -123,7 +123,7 @@ def _send(lease: Lease[Notification], policy: DeliveryPolicy) -> AttemptResult:
     try:
         method = policy.get_send_method(lease.row)
         return AttemptResult(_send_once(lease, method, policy), method)
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+    except (DecryptionError, EncryptionKeysError) as error:
         return AttemptResult(Outcome(OutcomeKind.NOT_SENT, str(error)))
     except Exception as error:
         if is_connection_error(error):

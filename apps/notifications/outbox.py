@@ -9,7 +9,7 @@ from uuid import UUID
 from django.db.models import Model
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import Scope
 from apps.core.clock import database_now
 from apps.deployments.validation import INVISIBLE_CHARS
 from apps.notifications.models import Notification

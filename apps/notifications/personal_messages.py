@@ -11,13 +11,13 @@ from uuid import UUID
 from django.db.models import Model
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import Scope
 from apps.notifications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.people.chat_accounts import get_linked_accounts
 from apps.notifications.people.messages import enqueue_for_person
 from apps.notifications.scoped_channels import find_connection, list_connections
-from apps.people.users.invitations import is_email_configured
+from apps.people.users import is_email_configured
 from apps.providers.models import Connection
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 

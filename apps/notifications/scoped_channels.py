@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Protocol, runtime_checkable
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.deployments.models.services import EnvironmentConnection
+from apps.accounts.permissions import get_scope
+from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 

@@ -14,7 +14,7 @@ from apps.notifications.formats import (
 from apps.notifications.models import Notification
 from apps.notifications.people.portal_email import send_email
 from apps.notifications.people.push_service import send_push
-from apps.providers.connections import credentials, webhooks
+from apps.providers.connections import get_webhook_url, load_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -49,7 +49,7 @@ def add_optional_parameters(provider: Provider, call: ActionCall, **values: str)
 
 def get_call_method(provider: Provider, connection: Connection, call: ActionCall) -> SendMethod:
     """Return the method that makes a provider call, or one that rejects it if the call is invalid."""
-    config = credentials.load_config(connection)
+    config = load_config(connection)
     if problems := provider.validate_action(call):
         return reject(problems[0])
 
@@ -75,8 +75,8 @@ def get_phone_method(provider: Provider, notification: Notification, text: str, 
             "and will not be retried."
         )
 
-    config = credentials.load_config(notification.required_connection)
-    webhook_url = webhooks.get_webhook_url(notification.required_connection)
+    config = load_config(notification.required_connection)
+    webhook_url = get_webhook_url(notification.required_connection)
     callback_url = webhook_url if webhook_url.startswith("https://") else ""  # for optional delivery reports
     content = MessageContent(text, notification.subject, recipients=tuple(notification.recipients))
     call = build_phone_call(notification.delivery_channel, content, callback_url)

@@ -9,7 +9,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
@@ -17,8 +17,8 @@ from apps.detection.alert_incidents import format_title
 from apps.detection.detections import request_batch_pages, request_page
 from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
-from apps.incidents.impact.scope import get_environment_ids
-from apps.incidents.models.incidents import URGENT_SEVERITIES, Incident
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.notifications.models import Notification
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_additional_connections
 from apps.paging import lifecycle, messages

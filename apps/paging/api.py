@@ -8,8 +8,7 @@ from uuid import UUID
 from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.paging import lifecycle, status
 from apps.paging.escalation import MAX_REPEATS

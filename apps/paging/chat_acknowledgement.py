@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from django.core.exceptions import ValidationError
 
-from apps.accounts.authentication import mfa_policy
+from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.chat import accounts
 from apps.chat.buttons import ACKNOWLEDGE_PAGE, MAX_REASON_LENGTH
 from apps.core.exceptions import ApplicationError
@@ -42,7 +42,7 @@ def _acknowledge(connection: Connection, interaction: ChatInteraction) -> str:
     except (Page.DoesNotExist, ValidationError):
         return "This page does not exist. Nothing was changed."
     try:
-        mfa_policy.may_proceed_under_mfa_policy(person).raise_if_denied()
+        may_proceed_under_mfa_policy(person).raise_if_denied()
         page = lifecycle.acknowledge(page, by=person)
     except ApplicationError as error:
         return error.message

@@ -7,8 +7,8 @@ from datetime import timedelta
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import get_scope
+from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.notifications.models import PersonalChannel
 from apps.notifications.outbox import RelatedObjects, enqueue

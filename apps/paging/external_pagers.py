@@ -11,10 +11,10 @@ from typing import Unpack
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import Scope
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
 from apps.paging.models import PageState

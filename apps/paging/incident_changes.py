@@ -9,9 +9,9 @@ from apps.core.clock import database_now
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.events import COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, SeverityChangeDetails
-from apps.incidents.impact.scope import get_environment_ids, get_environments
-from apps.incidents.lifecycle.terms import is_urgent
-from apps.incidents.models.incidents import URGENT_SEVERITIES, Incident
+from apps.incidents.impact import get_environment_ids, get_environments
+from apps.incidents.lifecycle import is_urgent
+from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.paging import lifecycle, recipients
 from apps.paging.alert_paging import get_due_requests

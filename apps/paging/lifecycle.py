@@ -16,11 +16,11 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.events import COMMAND_TAKEN, SEVERITY_CHANGED
-from apps.incidents.lifecycle.terms import is_urgent
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import is_urgent
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.notifications.models import Notification
 from apps.paging import escalation, events, recipients

@@ -8,18 +8,18 @@ from uuid import uuid4
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.impact.scope import get_environment_ids
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.paging import events
 from apps.paging.models import LinkedIncident
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import load_config
 from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.permissions import may_post_update
@@ -115,7 +115,7 @@ def observe_trigger(trigger: Notification) -> Observation:
         idempotency_key=str(trigger.pk), attempt_id=str(uuid4()), marker=str(trigger.pk), reason=trigger.reason
     )
     call = ActionCall("trigger", {"summary": trigger.text[:MAX_SUMMARY_LENGTH]})
-    return registry.get_provider(connection.provider).observe(credentials.load_config(connection), call, attempt)
+    return registry.get_provider(connection.provider).observe(load_config(connection), call, attempt)
 
 
 def list_pager_slugs() -> list[str]:

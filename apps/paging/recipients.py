@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import list_roles_with_permission, may
-from apps.accounts.permissions.visibility import can_see
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import Principal, can_see, list_roles_with_permission, may
+from apps.deployments.models import Environment
 from apps.notifications.personal_messages import RecipientChannels
 from apps.paging.models import Page, PageLevel
 from apps.paging.pagerduty_incidents import PAGING_ROLE
-from apps.people.on_call import schedule
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 
 ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)
@@ -27,7 +25,7 @@ def list_members(level: PageLevel, environment: Environment) -> list[Person]:
     """Return whom an escalation level pages: the users now on call or, at the last level, the administrators."""
     organisation_id = environment.organisation_id
     if level in ON_CALL_LEVELS:
-        return [shift.person for shift in schedule.list_on_call(organisation_id) if shift.rotation.duty == level]
+        return [shift.person for shift in list_on_call(organisation_id) if shift.rotation.duty == level]
     admin_roles = list_roles_with_permission(organisation_id, ADMINISTER, environment)
     members = Person.objects.filter(organisation_id=organisation_id, active=True)
     return list(members.filter(roles__slug__in=[role.slug for role in admin_roles]).distinct().order_by("name"))

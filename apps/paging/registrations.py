@@ -1,8 +1,8 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.incidents.lifecycle.merging import register_merge_handler
+from apps.incidents.lifecycle import register_merge_handler
 from apps.paging import alert_paging, chat_acknowledgement, incident_changes, lifecycle
-from apps.providers.connections.webhooks import hook_received
+from apps.providers.connections import hook_received
 
 register_merge_handler(lifecycle.transfer_to_survivor)
 hook_received.connect(chat_acknowledgement.handle_webhook)

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from django.db.models import Prefetch, QuerySet
 
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import Visibility, filter_by_visibility
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.paging.escalation import MAX_REPEATS
 from apps.paging.models import Page, PageLevel

@@ -19,7 +19,7 @@ from apps.paging import lifecycle, recipients, status
 from apps.paging.messages import describe_alert
 from apps.paging.models import Page
 from apps.paging.page_links import INVALID_LINK_MESSAGE, get_linked_notification
-from apps.status_pages.views.shared_links import add_privacy_headers
+from apps.status_pages.views import add_privacy_headers
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 

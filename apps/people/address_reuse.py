@@ -11,10 +11,10 @@ from uuid import UUID
 
 from allauth.account.models import EmailAddress
 
-from apps.accounts.authentication import sessions
+from apps.accounts.authentication import revoke_sessions
 from apps.accounts.events import EMAIL_RELEASED
 from apps.accounts.models import FailedSignIn, Membership, Person, User
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.ids import new_id
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
@@ -52,7 +52,7 @@ def remove_account(user: User, organisation_id: UUID) -> None:
             user.former_organisation_ids = sorted({*user.former_organisation_ids, organisation_id})
             user.save(update_fields=["former_organisation_ids"])
             return
-        sessions.revoke_sessions(user)
+        revoke_sessions(user)
         FailedSignIn.objects.filter(email=user.email).delete()
         user.delete()
 

@@ -33,8 +33,7 @@ from apps.accounts.models import (
     User,
 )
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
-from apps.accounts.permissions.actors import SCIM, Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import SCIM, Actor, may
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.people import address_reuse
 from apps.timeline.audit_log import record_event

@@ -12,7 +12,7 @@ from apps.people.scim import views as scim_views
 from apps.people.sign_in import first_administrator_views, mfa_views
 from apps.people.users import invitation_views, profile_views, views
 from apps.people.users.people_import import PEOPLE_IMPORTER
-from apps.web.bulk_import.views import import_page
+from apps.web.bulk_import import import_page
 
 app_name = "people"
 urlpatterns = [

@@ -17,7 +17,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import drafts, sections
 from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.edit_text import read_document
@@ -27,7 +27,7 @@ from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.git.sources import find_source
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import AutosavedForm, Playbook
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.writer import emit
@@ -205,7 +205,7 @@ def _may_change(playbook: Playbook) -> bool:
 def _save(autosave: AutosavedForm, edit: Edit) -> None:
     """Apply the edit, or else append it as comments to the playbook's draft, or else to a separate draft."""
     author = autosave.person
-    playbook = revisions.lock_playbook(autosave.playbook) if autosave.playbook else None
+    playbook = lifecycle.lock_playbook(autosave.playbook) if autosave.playbook else None
     with suppress(ApplicationError, InvalidPlaybookError):  # invalid, in conflict, or the author may no longer edit
         if edit.is_applicable and playbook is None:
             drafts.create(author.organisation, by=author, content=edit.content)
@@ -223,7 +223,7 @@ def _save(autosave: AutosavedForm, edit: Edit) -> None:
     slug = f"unsaved-input-{(playbook or author).pk.hex[-8:]}"
     name = f"Unsaved input for {playbook.name if playbook else 'a new playbook'}"[:100]
     content = emit({"version": 1, "slug": slug, "name": name, "steps": [HOLDING_STEP]})
-    holder = revisions.get_or_create_playbook(author.organisation, parse(content))
+    holder = lifecycle.get_or_create_playbook(author.organisation, parse(content))
     _append(holder, drafts.get_content(holder) if holder.revisions.exists() else content, comments)
 
 
@@ -236,6 +236,6 @@ def _format_comments(texts: list[str]) -> str:
 def _append(playbook: Playbook, content: str, comments: str) -> None:
     content = content.removesuffix("\n") + "\n" + comments
     if draft := library.find_latest_draft(playbook):
-        revisions.revise(draft, by=SYSTEM, content=content, edits=draft.edits)
+        lifecycle.revise(draft, by=SYSTEM, content=content, edits=draft.edits)
     else:
-        revisions.create_draft(playbook.organisation, by=SYSTEM, content=content)
+        lifecycle.create_draft(playbook.organisation, by=SYSTEM, content=content)

@@ -16,11 +16,10 @@ from django.db.models.expressions import RawSQL
 from django.db.models.functions import Cast, Coalesce
 
 from apps.accounts.models import Role, RoleAssignment
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
-from apps.approvals.rules.procedures import Procedure
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection, Service
-from apps.people.roles.staffing import RoleRequirement
+from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
+from apps.approvals.rules import Procedure
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
+from apps.people.roles import RoleRequirement
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
 from apps.playbooks.definition.drill_dates import can_run_in

@@ -8,11 +8,15 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from apps.accounts.models import Organisation
-from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.rules.evaluation import evaluate_situations
-from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, Situation
-from apps.approvals.rules.procedures import list_procedures
-from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.requests import get_role_names
+from apps.approvals.rules import (
+    ANY_ROLE,
+    ChangeTarget,
+    Situation,
+    describe_requirement,
+    evaluate_situations,
+    list_procedures,
+)
 from apps.playbooks.definition.vocabulary import Recommendation
 from apps.playbooks.matrix.matrix import MatrixRow, find_conflicts
 from apps.playbooks.matrix.wording import RECOMMENDATION_LABELS, describe_conditions

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import OrganisationOwned, may, may_in_any_scope
+from apps.accounts.permissions import Actor, OrganisationOwned, may, may_in_any_scope
 from apps.core.exceptions import PermissionResult
 
 

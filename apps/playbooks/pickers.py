@@ -6,11 +6,11 @@ from django.db.models import F, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.core.pickers.picker import QuerySetPicker
 from apps.playbooks.library import get_available, get_playbooks
 from apps.playbooks.models import Playbook
-from apps.web.pickers.registry import picker_factory
+from apps.web.pickers import picker_factory
 
 
 class PlaybookPicker(QuerySetPicker):

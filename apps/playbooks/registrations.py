@@ -1,17 +1,17 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.approvals.rules.procedures import register_procedure_provider
-from apps.people.roles.staffing import register_role_requirements
-from apps.people.users.erasure import register_erasure_cleanup
-from apps.playbooks import legacy_autosaves, library, shipped
-from apps.playbooks.lifecycle import review, revisions
+from apps.approvals.requests import register_decision_handlers
+from apps.approvals.rules import register_procedure_provider
+from apps.people.roles import register_role_requirements
+from apps.people.users import register_erasure_cleanup
+from apps.playbooks import legacy_autosaves, library, lifecycle, shipped
+from apps.playbooks.lifecycle import review
 from apps.playbooks.views import contexts
 
 # Approval requests: called when a request is decided.
 register_decision_handlers(
     review.APPROVAL_KIND,
-    granted=revisions.on_publication_granted,
+    granted=lifecycle.on_publication_granted,
     facts=review.list_facts,
     section=contexts.build_review_section,
 )

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from django.urls import reverse
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
-from apps.web.search.query import SearchQuery
-from apps.web.search.registry import ResultKind, SearchResult, search_source
+from apps.web.search import ResultKind, SearchQuery, SearchResult, search_source
 
 
 @search_source(ResultKind.PLAYBOOK)

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.events import ENVIRONMENT_CHANGED, ENVIRONMENT_CREATED
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle.revisions import publish_built_in
+from apps.playbooks.lifecycle import publish_built_in
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM, System
 from apps.timeline.consumers import event_handler

@@ -12,14 +12,13 @@ from ninja import Field, Query, Router, Status
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.incidents.api.schemas import IncidentParticipant
+from apps.incidents.api import IncidentParticipant
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.people.audit_log.permissions import may_read_audit_log
+from apps.incidents.impact import copy_for_viewer
+from apps.incidents.models import Incident
+from apps.people.audit_log import may_read_audit_log
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness
 from apps.postmortems.document import export_markdown
 from apps.postmortems.meeting import build_calendar_response, get_default_start
@@ -257,7 +256,7 @@ def create_task(request: Request, id: str, body: NewActionItem) -> Status[Action
 def _get_incident(request: Request, id: str) -> Incident:
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related().select_related("organisation"))
     may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
-    incident = scope.copy_for_viewer(incident, get_internal_visibility(request.actor))
+    incident = copy_for_viewer(incident, get_internal_visibility(request.actor))
     require_full_history(incident)
     return incident
 

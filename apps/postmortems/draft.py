@@ -7,21 +7,18 @@ from datetime import tzinfo
 from django.utils import timezone
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.deployments.models.services import Deployment
-from apps.incidents.causes.release_evidence import get_causes
-from apps.incidents.causes.suspects import describe_changes
+from apps.deployments.models import Deployment
+from apps.incidents.causes import describe_changes, get_causes
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import describe_environments, get_runs_with_duplicates
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
+from apps.incidents.models import Incident
 from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
-from apps.releases.gate.redeployment import list_root_causes
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
-from apps.rollbacks.outcomes.effects import get_effects, prefetch_effects
+from apps.releases.gate import list_root_causes
+from apps.rollbacks.models import RollbackGroup
+from apps.rollbacks.outcomes import get_code_changes, get_effects, prefetch_effects
 from apps.rollbacks.states import RollbackState
-from apps.status_pages.updates.fact_check import list_data_losses
+from apps.status_pages.updates import list_data_losses
 from rollback_portal.sdk.durations import format_duration
 
 

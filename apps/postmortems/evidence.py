@@ -11,19 +11,19 @@ from django.utils import timezone
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists.models import ItemCompletion
 from apps.core.clock import format_timestamp
-from apps.incidents.api.schemas import IncidentSummaryResponse
+from apps.incidents.api import IncidentSummaryResponse
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
-from apps.incidents.impact.scope import get_runs_with_duplicates
-from apps.incidents.models.incidents import Attachment, Incident
-from apps.incidents.timeline.notes import sanitise_filename
-from apps.metrics.segregation_of_duties.bundle import BundleFile, build_zip_response, iter_rollback_files, to_json_bytes
+from apps.incidents.impact import get_runs_with_duplicates
+from apps.incidents.models import Attachment, Incident
+from apps.incidents.timeline import sanitise_filename
+from apps.metrics.segregation_of_duties import BundleFile, build_zip_response, iter_rollback_files, to_json_bytes
 from apps.metrics.selection import TimeRange
 from apps.postmortems.document import export_download
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import Postmortem
-from apps.status_pages.api.updates import as_json as update_as_json
+from apps.status_pages.api import as_json as update_as_json
 from apps.status_pages.models import Update
-from apps.timeline.audit import export
+from apps.timeline.audit import iter_export_lines
 from apps.timeline.schemas import AuditEventResponse
 
 README_TEMPLATE = """{organisation} {reference}: {title}
@@ -79,7 +79,7 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
         yield from iter_rollback_files(run)
 
     start, end = _get_audit_period(incident)
-    audit_lines = export.iter_export_lines(organisation, start, end)
+    audit_lines = iter_export_lines(organisation, start, end)
     yield BundleFile("record.jsonl", (line.encode() for line in audit_lines))
 
 

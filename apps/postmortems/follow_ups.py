@@ -15,7 +15,7 @@ from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue

@@ -11,12 +11,12 @@ from apps.accounts.models import Person
 from apps.core.editing.forms import MergingForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_content
 from apps.postmortems.meeting import get_default_start
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 MAX_REVISION_NUMBER = 2**31 - 1
 HINTS = {

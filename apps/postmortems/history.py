@@ -8,7 +8,7 @@ from datetime import datetime
 
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import DECLARED, NOTE_ADDED, NOTE_BACKDATED, NOTE_CORRECTED, TITLE_CORRECTED
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.models import Event, EventQuerySet

@@ -15,7 +15,7 @@ from apps.core.editing.forms import ConflictRow, EditConflictError
 from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.duplicates import raise_if_merged
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import clean_text
 from apps.postmortems import events, timeline_selection

@@ -11,7 +11,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core import icalendar
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
 MEETING_DURATION = timedelta(hours=1)

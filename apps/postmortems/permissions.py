@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from apps.core.exceptions import ForbiddenError
 from apps.incidents.duplicates import build_incident_filter, get_with_duplicates
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.impact import get_runs_with_duplicates, require_full_view
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback
 
 
 def require_full_history(incident: Incident) -> None:
@@ -14,10 +14,10 @@ def require_full_history(incident: Incident) -> None:
     visibility = incident.viewer_visibility
     if visibility.unrestricted:
         return
-    scope.require_full_view(incident)
+    require_full_view(incident)
     visible_incidents = get_with_duplicates(incident.pk, visibility)
     hidden_duplicates = incident.duplicates.exclude(pk__in=visible_incidents.values("pk"))
-    visible_runs = scope.get_runs_with_duplicates(incident)
+    visible_runs = get_runs_with_duplicates(incident)
     hidden_runs = Rollback.objects.filter(build_incident_filter(incident.pk)).exclude(pk__in=visible_runs.values("pk"))
     if hidden_duplicates.exists() or hidden_runs.exists():
         raise ForbiddenError(

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents import events as incident_events
-from apps.incidents.models.incidents import Client, Incident
+from apps.incidents.models import Client, Incident
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot

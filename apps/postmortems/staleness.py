@@ -12,12 +12,12 @@ from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import NOTE_CORRECTED, SCOPE_EVENT_KINDS
-from apps.incidents.models.incidents import Incident
-from apps.incidents.timeline.event_visibility import filter_events
+from apps.incidents.models import Incident
+from apps.incidents.timeline import filter_events
 from apps.postmortems import events
 from apps.postmortems.history import label_if_inherited
 from apps.postmortems.models import Postmortem, PostmortemRevision
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.status_pages.events import UPDATE_CORRECTED
 from apps.timeline.models import Event, EventQuerySet, Visibility
 

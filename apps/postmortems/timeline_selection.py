@@ -9,9 +9,9 @@ from django.db.models.functions import Cast
 
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.postmortems.history import IncidentHistory
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event
 

@@ -12,7 +12,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from apps.accounts.authentication import attempt_counter
+from apps.accounts.authentication import claim_first_attempt
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
@@ -21,7 +21,7 @@ from apps.core.task_isolation import load_rows, process_each
 from apps.notifications.models import Notification
 from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.shared.trackers import IssueStatus, SupportsIssueTracking
@@ -70,7 +70,7 @@ def _claim_poll(task: TrackedTask) -> bool:
     """Reserve this interval's poll of the task's issue. Return False if it is taken or the tracker cannot be polled."""
     if _get_tracking_provider(task.notification.required_connection) is None:
         return False
-    return attempt_counter.claim_first_attempt(f"issue:{task.notification.pk}", POLL_INTERVAL)
+    return claim_first_attempt(f"issue:{task.notification.pk}", POLL_INTERVAL)
 
 
 def _poll_issue(task: TrackedTask) -> bool:
@@ -79,10 +79,10 @@ def _poll_issue(task: TrackedTask) -> bool:
     tracker = _get_tracking_provider(notification.required_connection)
     assert tracker is not None  # `_claim_poll` has checked this
     try:
-        config = credentials.load_config(notification.required_connection)
+        config = load_config(notification.required_connection)
         issue_name = tracker.issue_at(config, notification.external_url)
         issue_status = tracker.fetch_issue_status(config, issue_name) if issue_name else None
-    except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+    except (ProviderError, DecryptionError, EncryptionKeysError) as error:
         logger.info("Could not fetch the tracker issue for an action item: %s", error)
         return False
     if issue_status is None or not issue_status.closed:

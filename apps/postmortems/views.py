@@ -12,16 +12,15 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.core.editing.forms import EditConflictError, is_restore
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.lookup import get_internal_incident
-from apps.people.audit_log.permissions import may_read_audit_log
-from apps.playbooks.printing.elements import parse_document
+from apps.incidents.views import get_internal_incident
+from apps.people.audit_log import may_read_audit_log
+from apps.playbooks.printing import parse_document
 from apps.postmortems import evidence, follow_ups, lifecycle, staleness, timeline_selection
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, render_document
 from apps.postmortems.draft import list_reported_causes

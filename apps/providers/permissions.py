@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from apps.accounts.permission_codes import ADMINISTER, OPERATE, QUERY_DATABASES, SEE_INTERNAL
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import Actor, get_visibility, may
 from apps.core.exceptions import ALLOWED, PermissionResult
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow

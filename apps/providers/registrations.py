@@ -1,7 +1,7 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.dual_control import register_change_handler
-from apps.people.users.erasure import register_erasure_blocker
+from apps.people.users import register_erasure_blocker
 from apps.providers.connections import credential_release, target_accounts
 from apps.providers.runners import allowlist
 from apps.providers.runners import lifecycle as runner_lifecycle

@@ -9,9 +9,9 @@ from django.conf import settings
 from ninja import Router, Schema, Status
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.deployments.api.lookup import get_environment_or_404
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import get_internal_visibility
+from apps.deployments.api import get_environment_or_404
+from apps.deployments.models import Environment
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState

@@ -15,12 +15,12 @@ from apps.approvals import events as approval_events
 from apps.chat import events as chat_events
 from apps.databases import events as database_events
 from apps.deployments import events as deployment_events
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection, Service
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.detection import events as detection_events
 from apps.drills import events as drill_events
 from apps.drills.models import Drill
 from apps.incidents import events as incident_events
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.notifications import events as notification_events
 from apps.playbooks import events as playbook_events
 from apps.providers import events as provider_events
@@ -28,7 +28,7 @@ from apps.providers.models import Connection, Runner
 from apps.readiness import rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.rollbacks import events as rollback_events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.status_pages import events as status_page_events
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.consumers import event_batch_handler

@@ -10,12 +10,12 @@ from datetime import datetime, timedelta
 
 from django.db import transaction
 
-from apps.accounts.authentication import attempt_counter
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.authentication import count_attempt
+from apps.accounts.permissions import Actor
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import ArchivedError
+from apps.deployments.models import Environment
+from apps.deployments.services import ArchivedError
 from apps.readiness import evaluation, permissions, rechecks
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.notifications.tracking import track_problems
@@ -89,7 +89,7 @@ def _read_start(environment: Environment) -> CheckStart:
 def _enforce_rate_limit(environment: Environment) -> None:
     window_number, elapsed_seconds = divmod(int(database_now().timestamp()), MANUAL_CHECK_WINDOW_SECONDS)
     key = f"readiness:{environment.pk}:{window_number}"
-    check_count = attempt_counter.count_attempt(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS))
+    check_count = count_attempt(key, timedelta(seconds=MANUAL_CHECK_WINDOW_SECONDS))
     if check_count > MAX_MANUAL_CHECKS_PER_WINDOW:
         retry_after = MANUAL_CHECK_WINDOW_SECONDS - elapsed_seconds
         raise RateLimitError(

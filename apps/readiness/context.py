@@ -14,23 +14,18 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
-from apps.playbooks.definition.vocabulary import OnFailure
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import ActionStep, CheckStep, Definition, OnFailure, Step
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckResult
 from apps.readiness.stored_results import parse_results
-from apps.releases.targets import image_checks
-from apps.releases.targets.candidates import resolve_target
-from apps.releases.tracking.host import HostReport, fetch_host_report
-from apps.releases.tracking.live_sync import apply_host_report
-from apps.rollbacks.advice import dry_run
-from apps.rollbacks.advice.plan_preview import PlanPreview, build_anonymous_requester, preview_plan
-from apps.rollbacks.planning import available_playbooks
-from apps.rollbacks.planning.effects import needs_target
+from apps.releases.targets import check_default_target, resolve_target
+from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
+from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
+from apps.rollbacks.planning import needs_target, select_default_playbook, select_playbook_for_release
 
 HOST_TIMEOUT_SECONDS = 10.0
 
@@ -83,7 +78,7 @@ class CheckContext:
     @cached_property
     def incident(self) -> Incident:
         """An unsaved incident that starts now."""
-        return dry_run.build_unsaved_incident(self.environment, by=self.requester, now=self.now)
+        return build_unsaved_incident(self.environment, by=self.requester, now=self.now)
 
     @cached_property
     def keeps_release(self) -> bool:
@@ -150,7 +145,7 @@ def build_context(environment: Environment, *, is_requested: bool = False) -> Ch
     if host_report:
         environment = apply_host_report(environment, host_report)
         prefetch_related_objects([environment], "connections__connection")
-        image_checks.check_default_target(environment, host_report, refresh=is_requested)
+        check_default_target(environment, host_report, refresh=is_requested)
 
     # Selecting the playbook and the target needs the context, so both are filled in afterwards.
     context = CheckContext(
@@ -181,8 +176,8 @@ def _select_revision(incident: Incident) -> Revision | None:
     if live := incident.environment.live:
         # If the release names a playbook that is unavailable, another readiness check reports that.
         with suppress(ApplicationError):
-            return available_playbooks.select_playbook_for_release(incident, live)
+            return select_playbook_for_release(incident, live)
     try:
-        return available_playbooks.select_default_playbook(incident)
+        return select_default_playbook(incident)
     except InvalidInputError:
         return None

@@ -9,10 +9,9 @@ from uuid import UUID
 
 from django.db import models
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility, get_scope
 from apps.core.clock import clock_timestamp, is_recent
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.readiness.stored_results import parse_results

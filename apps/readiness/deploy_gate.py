@@ -5,25 +5,41 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, ScopedText, Visibility
-from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.shared_accounts import find_release_blocks
-from apps.deployments.models.services import Environment, Freeze, Service
-from apps.deployments.services.archive_guard import format_archived_reason
+from apps.accounts.permissions import FULL_VISIBILITY, ScopedText, Visibility, get_scope
+from apps.deployments.freezes import find_release_blocks, format_scope
+from apps.deployments.models import Environment, Freeze, Service
+from apps.deployments.services import format_archived_reason
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
-from apps.releases.gate import lookup, promotion, redeployment
-from apps.releases.gate.identification import Identification, identify
-from apps.releases.identity import resolving
-from apps.releases.identity.names import ReleaseName, parse_name
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.identity.resolving import Resolution
+from apps.releases.gate import (
+    Identification,
+    Requirement,
+    check_requirement,
+    find_latest_match,
+    find_verdicts,
+    get_pin_block_reason,
+    identify,
+    is_build_rollback,
+    is_release,
+    list_blocking_rollbacks,
+    list_configuration_warnings,
+    list_failure_warnings,
+    list_hold_warnings,
+    resolve_release_name,
+)
+from apps.releases.identity import (
+    ReleaseIdentity,
+    ReleaseName,
+    Resolution,
+    describe_ambiguity,
+    list_commit_candidates,
+    parse_name,
+)
 from apps.releases.marking import get_known_bad_reason
 from apps.releases.verdicts import KNOWN_BAD, Verdict
-from apps.rollbacks.freezes.exemptions import is_exempt
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.freezes import is_exempt
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import ACTIVE_STATES
 
 GateCheck = Callable[[Service, Environment, str, str], list[ScopedText]]  # the strings are the version and the commit
@@ -37,7 +53,7 @@ class GateResult:
     reasons: tuple[str, ...]
     warnings: tuple[str, ...] = field(default=(), compare=False)  # they block nothing
     identification: Identification | None = field(default=None, compare=False)
-    requirement: promotion.Requirement | None = field(default=None, compare=False)
+    requirement: Requirement | None = field(default=None, compare=False)
     rollback: RollbackAssessment | None = field(default=None, compare=False)
 
 
@@ -57,7 +73,7 @@ def evaluate_gate(
     version = version.strip()
     commit = commit.strip()
     # Find the past deployments that `version` may refer to, and from those, which release it is.
-    resolution = lookup.resolve_release_name(environment, parse_name(version, commit))
+    resolution = resolve_release_name(environment, parse_name(version, commit))
     identification = identify(resolution, environment, visibility)
     if environment.archived_at:
         return GateResult(passes=False, reasons=(format_archived_reason(environment),), identification=identification)
@@ -67,14 +83,14 @@ def evaluate_gate(
         reasons += [reason.render(visibility) for reason in check(service, environment, version, commit)]
     reasons += _list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     # The environment may require a release to be verified in another environment first.
-    promotion_check = promotion.check_requirement(environment, resolution, visibility)
+    promotion_check = check_requirement(environment, resolution, visibility)
     if promotion_check and promotion_check.reason:
         reasons.append(promotion_check.reason)
 
     warnings = [identification.warning] if identification.warning else []
-    warnings += redeployment.list_hold_warnings(environment, version, commit)
-    warnings += promotion.list_failure_warnings(resolution, promotion_check, visibility)
-    warnings += promotion.list_configuration_warnings(resolution, visibility)
+    warnings += list_hold_warnings(environment, version, commit)
+    warnings += list_failure_warnings(resolution, promotion_check, visibility)
+    warnings += list_configuration_warnings(resolution, visibility)
 
     rollback_readiness = assess_release(environment, resolution, internal_visibility or visibility)
     reasons += rollback_readiness.reasons
@@ -111,19 +127,17 @@ def check_redeployment_approved(
     service: Service, environment: Environment, version: str, commit: str
 ) -> list[ScopedText]:
     """Block a deployment after a rollback unless it has a new approval."""
-    reason = redeployment.get_pin_block_reason(environment, version, commit)
+    reason = get_pin_block_reason(environment, version, commit)
     return [ScopedText(reason, get_scope(environment))] if reason else []
 
 
 def check_commit_unambiguous(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block an abbreviated commit hash that matches several releases."""
     prefix = parse_name(version, commit).possible_commit_hash
-    candidates = resolving.list_commit_candidates(service.pk, prefix)  # empty unless the prefix is ambiguous
+    candidates = list_commit_candidates(service.pk, prefix)  # empty unless the prefix is ambiguous
     if not candidates:
         return []
-    return [
-        ScopedText(f"{resolving.describe_ambiguity(prefix, candidates)} Pass the full commit hash.", get_scope(service))
-    ]
+    return [ScopedText(f"{describe_ambiguity(prefix, candidates)} Pass the full commit hash.", get_scope(service))]
 
 
 def _list_verdict_reasons(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
@@ -132,12 +146,12 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
     Each such event is a verdict. Its details are redacted if the viewer cannot see the environment where it happened.
     """
     name = resolution.name
-    verdicts = [verdict.redact(visibility) for verdict in lookup.find_verdicts(environment, resolution)]
+    verdicts = [verdict.redact(visibility) for verdict in find_verdicts(environment, resolution)]
     verdicts.sort(key=lambda verdict: verdict.is_redacted)  # visible ones first, as the first is described
 
     reasons = []
     # A past rollback may no longer block the release, for example if its redeployment has been approved.
-    if rollbacks := redeployment.list_blocking_rollbacks(environment, name.text, name.commit, verdicts):
+    if rollbacks := list_blocking_rollbacks(environment, name.text, name.commit, verdicts):
         description = _describe_verdicts(name, rollbacks, environment)
         reasons.append(f"{description}. {_get_advice(resolution, rollbacks)}")
 
@@ -161,7 +175,7 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     if names_exact_image:
         return advice
     # A rollback between two builds of the same code also shows that several images exist.
-    may_mean_several_images = len(digests) > 1 or any(lookup.is_build_rollback(verdict) for verdict in verdicts)
+    may_mean_several_images = len(digests) > 1 or any(is_build_rollback(verdict) for verdict in verdicts)
     if may_mean_several_images:
         return f"{advice} {name} may mean more than one image. Pass the image digest to say which one you deploy."
     may_be_moved_tag = not name.commit and not resolution.matches  # such as "latest", which has no certain match
@@ -199,7 +213,7 @@ def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block a release that has no rollback plan."""
-    deployment = lookup.find_latest_match(environment.deployments.all(), version, commit)
+    deployment = find_latest_match(environment.deployments.all(), version, commit)
     if has_rollback_playbook(environment, deployment):
         return []
     reason = (
@@ -216,7 +230,7 @@ def check_migrations_reversible(
 
     Migrations are declared when the release is registered.
     """
-    deployment = lookup.find_latest_match(service.deployments.all(), version, commit)
+    deployment = find_latest_match(service.deployments.all(), version, commit)
     if deployment is None:
         return []
     irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]
@@ -255,7 +269,7 @@ def _deploys_release(run: Rollback, version: str, commit: str) -> bool:
     if any(merge.has_recorded_commit(commit) for merge in merges):
         return True
     has_target = run.target_id != run.previous_id or get_planned_effects(run).release is not None
-    return has_target and lookup.is_release(run.target, version, commit)
+    return has_target and is_release(run.target, version, commit)
 
 
 CHECKS: tuple[GateCheck, ...] = (

@@ -9,7 +9,7 @@ from functools import partial
 from django.urls import reverse
 
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness import rate_limits
 from apps.readiness.checks import (
     approvers,

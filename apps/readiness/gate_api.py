@@ -9,14 +9,13 @@ from uuid import UUID
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility
 from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
-from apps.deployments.services.lookup import resolve_environment, resolve_service
+from apps.deployments.services import resolve_environment, resolve_service
 from apps.readiness import deploy_gate
-from apps.releases.gate.identification import IdentificationState
-from apps.releases.gate.promotion import Requirement, RequirementState
-from apps.releases.identity.names import add_digest
+from apps.releases.gate import IdentificationState, Requirement, RequirementState
+from apps.releases.identity import add_digest
 from apps.web import rest_api
 from apps.web.requests import Request
 

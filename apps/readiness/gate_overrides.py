@@ -9,11 +9,11 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment
+from apps.deployments.services import require_active
 from apps.deployments.validation import clean_text
 from apps.readiness import events, permissions
 from apps.readiness.models import GateOverride

@@ -2,7 +2,7 @@
 
 from django.urls import reverse
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.playbooks.models import Revision
 
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, REGISTER_DEPLOYMENTS
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 CHECK_PERMISSIONS = (PROPOSE, APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER)
 

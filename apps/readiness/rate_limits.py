@@ -15,9 +15,9 @@ from django.db.models import Q
 from django.db.models.functions import Greatest, Now
 from django.utils import timezone
 
-from apps.accounts.authentication import attempt_counter
-from apps.deployments.models.services import EnvironmentConnection
-from apps.providers.connections.findings import parse_findings
+from apps.accounts.authentication import count_attempt, get_attempt_count
+from apps.deployments.models import EnvironmentConnection
+from apps.providers.connections import parse_findings
 from apps.providers.models import Connection
 from apps.providers.registry import UnknownProviderError, get_provider
 from apps.readiness.context import CheckContext
@@ -72,12 +72,12 @@ def try_spend(account: HostingAccount, *, is_urgent: bool) -> bool:
     reserved_count = 0 if is_urgent else int(URGENT_RESERVE_SHARE * budget.check_count)
     key = f"readiness-budget:{account.organisation_id}:{account.provider}"
     allowed_count = budget.check_count - reserved_count
-    if attempt_counter.get_attempt_count(key) >= allowed_count:
+    if get_attempt_count(key) >= allowed_count:
         return False
     # Windows are aligned to the Unix epoch, and the counter expires when the current one ends.
     elapsed_seconds = timezone.now().timestamp() % budget.window_seconds
     rest_of_window = timedelta(seconds=budget.window_seconds - elapsed_seconds)
-    spent_count = attempt_counter.count_attempt(key, rest_of_window)
+    spent_count = count_attempt(key, rest_of_window)
     # The read and the increment are not atomic, so check again in case other workers have used up the whole budget.
     return spent_count <= budget.check_count
 

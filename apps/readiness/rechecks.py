@@ -13,7 +13,7 @@ from django.db.models.functions import Coalesce, Least, Now
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.readiness.models import EnvironmentReadiness
 
 EnvironmentIds: TypeAlias = "Iterable[UUID] | QuerySet[Any, Any]"

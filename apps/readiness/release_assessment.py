@@ -12,19 +12,17 @@ from datetime import datetime
 
 from django.conf import settings
 
-from apps.accounts.permissions.visibility import Visibility
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.images import ImageState
-from apps.deployments.models.services import Deployment, Environment
+from apps.accounts.permissions import Visibility
+from apps.approvals.rules import join_names
+from apps.deployments.models import Deployment, Environment, ImageState
 from apps.readiness import current, gate_overrides
 from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
-from apps.releases.gate import promotion
-from apps.releases.identity.resolving import Resolution
-from apps.releases.targets import candidates
-from apps.releases.targets.candidates import Target
-from apps.rollbacks.planning.schema_compatibility import ADDITIVE
+from apps.releases import gate
+from apps.releases.identity import Resolution
+from apps.releases.targets import Target, list_targets, select_default_target
+from apps.rollbacks.planning import ADDITIVE
 
 TARGET_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)
 RISKY_IMAGE_STATES = (ImageState.INCOMPLETE, ImageState.TAG_MOVED)
@@ -54,7 +52,7 @@ def assess_release(
         warning = f"{name} could not be rolled back, because no release is known to be live in {environment.name}."
         return RollbackAssessment(ReadinessState.NOT_READY, warnings=(warning,))
 
-    was_live_before = promotion.was_live_before(environment, resolution)
+    was_live_before = gate.was_live_before(environment, resolution)
     is_live_now = was_live_before and environment.live in resolution.matches  # `matches` are the release's deployments
     target = _select_target(environment, is_already_deployed=is_live_now)
     readiness = current.get_readiness(environment, internal_visibility)
@@ -122,10 +120,10 @@ def _get_state(problems: Sequence[CheckResult], readiness: current.Readiness) ->
 
 def _select_target(environment: Environment, *, is_already_deployed: bool) -> Deployment | None:
     """Return the deployment that a rollback of the assessed release would go back to."""
-    targets = candidates.list_targets(environment, query_host=False)
+    targets = list_targets(environment, query_host=False)
     if not is_already_deployed:  # deploying it will make the release that is live now a possible target
         targets = [_as_replaced(target) if target.is_live else target for target in targets]
-    default = candidates.select_default_target(targets)
+    default = select_default_target(targets)
     return default.deployment if default else None
 
 

@@ -25,12 +25,12 @@ from apps.core.clock import database_now
 from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import get_result, process_concurrently, start_thread
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.readiness import checking, rate_limits
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rate_limits import POLLS_PER_CHECK, HostingAccount
-from apps.releases.tracking.poll_schedule import get_min_interval
-from apps.rollbacks.models.runs import Rollback
+from apps.releases.tracking import get_min_interval
+from apps.rollbacks.models import Rollback
 
 LEASE = timedelta(minutes=3)
 MAX_CONCURRENT_CHECKS = 4  # each holds a database connection

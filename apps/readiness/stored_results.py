@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NotRequired, TypedDict
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 
 

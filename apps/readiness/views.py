@@ -7,7 +7,7 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from apps.core.forms import ReasonForm
-from apps.deployments.views.lookup import get_environment_or_404
+from apps.deployments.views import get_environment_or_404
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
 from apps.web.requests import Request

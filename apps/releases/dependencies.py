@@ -14,10 +14,9 @@ from django.utils.text import capfirst
 
 from apps.core.clock import is_recent
 from apps.core.hooks import RequiredHook
-from apps.deployments.models.live_sources import MAX_HOST_REPORT_AGE, get_poll_delay
-from apps.deployments.models.services import Environment
+from apps.deployments.models import MAX_HOST_REPORT_AGE, Environment, get_poll_delay
 from apps.health.status import get_health_by_environment
-from apps.incidents.causes.release_evidence import list_impacts
+from apps.incidents.causes import list_impacts
 
 
 @dataclass(frozen=True)

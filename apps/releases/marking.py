@@ -8,7 +8,7 @@ from django.db.models import Q
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.services import Deployment, Release
+from apps.deployments.models import Deployment, Release
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.event_kinds import ReasonDetails

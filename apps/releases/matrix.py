@@ -10,8 +10,8 @@ from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models.services import Deployment, Environment, Release, Service, prefetch_open_pins
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.models import Deployment, Environment, Release, Service, prefetch_open_pins
 from apps.releases import still_running
 from apps.releases.still_running import RollbackOrigin, StillRunningWarning
 from apps.releases.targets.eligibility import FAULTY_STATUSES, annotate_eligibility

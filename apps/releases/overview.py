@@ -12,10 +12,9 @@ from django.db.models import Case, JSONField, OuterRef, QuerySet, Subquery, UUID
 from django.db.models.functions import Coalesce, JSONObject
 
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.core.database_functions import database_function
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Deployment, Environment, Pin, Service
+from apps.deployments.models import Deployment, Environment, Pin, Service, non_production_filter
 from apps.releases.targets.availability import Availability, get_stored_availability
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS
 from apps.releases.targets.eligibility import (

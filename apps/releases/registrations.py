@@ -1,7 +1,7 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.providers.connections.webhooks import hook_received
+from apps.approvals.requests import register_decision_handlers
+from apps.providers.connections import hook_received
 from apps.releases.gate import redeployment
 from apps.releases.targets import image_checks
 from apps.releases.tracking import host_polling

@@ -12,10 +12,9 @@ from django.db.models import F, JSONField, OuterRef, QuerySet, Subquery
 from django.db.models.functions import JSONObject
 from django.utils.dateparse import parse_datetime
 
-from apps.accounts.permissions.scopes import Scope
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Scope, Visibility
 from apps.core.database_functions import database_function
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.verdicts import select_live_release_rollbacks
 
 

@@ -4,7 +4,7 @@ from django.urls import path
 
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.views import redeployments, service_stream, services
-from apps.web.bulk_import.views import import_page
+from apps.web.bulk_import import import_page
 
 app_name = "releases"
 urlpatterns = [

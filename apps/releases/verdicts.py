@@ -24,11 +24,9 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef, Q, QuerySet, UUIDField, Value
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility, get_scope
 from apps.core.database_functions import database_function
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Deployment, Environment, Release
+from apps.deployments.models import Deployment, Environment, Release, non_production_filter
 
 VerdictKind = Literal["rolled_back", "known_bad"]
 ROLLED_BACK: VerdictKind = "rolled_back"

@@ -8,10 +8,10 @@ from django.db import connection
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archiving import ArchiveBlocker
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import Environment
+from apps.deployments.services import ArchiveBlocker
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState

@@ -11,7 +11,7 @@ from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.results import FIXABLE_CATEGORIES, ErrorCategory
 
 if TYPE_CHECKING:
-    from apps.rollbacks.models.runs import Rollback, Step
+    from apps.rollbacks.models import Rollback, Step
 
 Phase = Literal["baseline", "request", "reconciliation", "verification"]
 

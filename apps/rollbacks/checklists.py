@@ -7,15 +7,15 @@ from datetime import datetime, timedelta
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.checklists import lifecycle
 from apps.checklists.lifecycle import MAX_ITEM_LENGTH
 from apps.core.clock import database_now
-from apps.people.on_call.working_days import business_days_after
-from apps.playbooks.definition.playbook import ChecklistItem, Definition
+from apps.people.on_call import business_days_after
+from apps.playbooks import lifecycle as playbook_lifecycle
+from apps.playbooks.definition import ChecklistItem, Definition
 from apps.playbooks.library import get_definition
-from apps.playbooks.lifecycle import upkeep
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StepState
 from apps.timeline.audit_log import SYSTEM
 
@@ -42,7 +42,7 @@ def open_documentation_checklist(run: Rollback) -> None:
 def record_playbook_use(run: Rollback) -> None:
     """Record that the playbook was used. A run outside production counts as a drill."""
     in_production = run.environment.is_production
-    upkeep.record_use(run.revision.playbook_id, ended_at=database_now(), in_production=in_production)
+    playbook_lifecycle.record_use(run.revision.playbook_id, ended_at=database_now(), in_production=in_production)
 
 
 def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]]) -> None:

@@ -10,12 +10,11 @@ from typing import TypeVar
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests import Ballot
 from apps.rollbacks import lifecycle
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import System
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from uuid import UUID
 
-from apps.accounts.permissions.actors import Principal
-from apps.deployments.models.services import Dependency, Service
+from apps.accounts.permissions import Principal
+from apps.deployments.models import Dependency, Service
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,8 @@ from __future__ import annotations
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models.services import Environment
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.deployments.models import NOTIFICATION_ROLES, Environment
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 
 

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from apps.rollbacks import group_events  # noqa: F401 (discovery imports only this module)
 from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 RECOVERY_OPTION_CHOSEN = register_event_kind("way.chosen", "{actor} chose “{name}”{against}: {reason}")

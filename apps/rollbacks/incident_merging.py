@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 

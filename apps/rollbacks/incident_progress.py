@@ -7,14 +7,14 @@ from datetime import datetime
 
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import NO_VISIBILITY
-from apps.deployments.models.services import FreezeSwitch
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import NO_VISIBILITY
+from apps.deployments.models import FreezeSwitch
+from apps.incidents.impact import get_runs_with_duplicates
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.progress.forecast import (
     describe_blocker,
@@ -43,7 +43,7 @@ def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback 
 
 def forecast_recovery(incident: Incident) -> datetime | None:
     """Return when the latest rollback will have restored the service, or None if that is unknown."""
-    runs = scope.get_runs_with_duplicates(incident).select_related("environment", "group")  # includes merged incidents
+    runs = get_runs_with_duplicates(incident).select_related("environment", "group")  # includes merged incidents
     rollback = select_latest_run(incident, runs)
     if rollback is None:
         return None

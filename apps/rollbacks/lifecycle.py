@@ -10,16 +10,21 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Vote
-from apps.approvals.requests import lifecycle as approvals
-from apps.approvals.requests import self_approval
-from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.joint_votes import require_participant
-from apps.approvals.requests.vote_consumption import translate_vote_errors
-from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
+from apps.approvals.requests import (
+    Ballot,
+    StaleRequestError,
+    cast_vote,
+    needs_no_approvers,
+    require_participant,
+    start_without_approvers,
+    translate_vote_errors,
+    void_request,
+)
+from apps.approvals.rules import enforce_removal_cooldown
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle
 from apps.rollbacks import (
     checklists,
     environment_queue,
@@ -30,7 +35,7 @@ from apps.rollbacks import (
     step_requests,
     wake,
 )
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.step_outcomes import load_uninterruptible_notice
 from apps.rollbacks.paused_runs import ApprovalValidity
 from apps.rollbacks.planning.approval_rules import require_current_policy
@@ -60,16 +65,16 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
         if ballot.is_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
             try:
                 _require_fresh_plan(rollback)
-            except approvals.StaleRequestError:
+            except StaleRequestError:
                 # If the user may not approve anyway, raise a permission error, because replanning would not help them.
                 require_participant(by, [rollback.approval_request])
                 raise
 
         try:
-            if ballot.is_approval and self_approval.needs_no_approvers(rollback.approval_request):
+            if ballot.is_approval and needs_no_approvers(rollback.approval_request):
                 _start_self_approved(rollback, ballot, by=by)
                 return None
-            return approvals.cast_vote(rollback.approval_request, ballot, by=by)
+            return cast_vote(rollback.approval_request, ballot, by=by)
         except ApplicationError as error:  # report the rollback's state, not the approval request's
             error.extra = {**error.extra, "state": rollback.state}
             raise
@@ -78,9 +83,7 @@ def vote_on_run(rollback: Rollback, ballot: Ballot, *, by: Person) -> Vote | Non
 def _start_self_approved(rollback: Rollback, ballot: Ballot, *, by: Person) -> None:
     """Start a run that needs no other approver, and record each accepted loss and risk in the audit log."""
     approval_request = rollback.approval_request
-    is_first_start = self_approval.start_without_approvers(
-        approval_request, ballot, by=by
-    )  # False for a repeated submission
+    is_first_start = start_without_approvers(approval_request, ballot, by=by)  # False for a repeated submission
     if is_first_start:
         for loss in approval_request.losses:
             record_run_event(events.LOSS_ACCEPTED, rollback, by=by, loss=loss)
@@ -97,9 +100,9 @@ def _require_fresh_plan(rollback: Rollback) -> None:
     """Raise `StaleRequestError` if, since planning, the target was found faulty or the live release has changed."""
     if faulty_target_message := describe_new_verdict(rollback):
         message = f"{faulty_target_message} Your approval was not recorded. {REPROPOSAL_ADVICE}"
-        raise approvals.StaleRequestError(message, plan_hash=rollback.plan_hash, state=rollback.state)
+        raise StaleRequestError(message, plan_hash=rollback.plan_hash, state=rollback.state)
     if is_stale(rollback):
-        raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
+        raise StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
 
 
 def start(approval_request: ApprovalRequest, by: Person | System) -> None:
@@ -119,7 +122,7 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
         event_kind = events.AUTHORISED
         rule_label = "break-glass"
     else:
-        event_kind = events.AUTHORISED if self_approval.needs_no_approvers(approval_request) else events.APPROVED
+        event_kind = events.AUTHORISED if needs_no_approvers(approval_request) else events.APPROVED
         rule_name = approval_request.rule.get("name", "the rule")
         rule_label = f"“{rule_name}”"
     record_run_event(event_kind, rollback, by=by, title=approval_request.title, rule=rule_label)
@@ -141,7 +144,7 @@ def expire(approval_request: ApprovalRequest) -> None:
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         reason = (
             "The run was not started before the plan expired."
-            if self_approval.needs_no_approvers(approval_request)
+            if needs_no_approvers(approval_request)
             else "The approval request expired."
         )
         transition_run(rollback, RollbackState.EXPIRED, reason=reason)
@@ -242,7 +245,7 @@ def cancel(rollback: Rollback, *, by: Person | System, reason: str) -> Rollback:
     full_reason = clean_reason(reason)
 
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        approvals.void_request(rollback.approval_request, by=by, reason=full_reason)
+        void_request(rollback.approval_request, by=by, reason=full_reason)
         transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
     elif rollback.state == RollbackState.QUEUED and environment_queue.list_runs_ahead(rollback):
         # The run is queued behind others in its environment and has changed nothing, so cancel it immediately.
@@ -283,7 +286,7 @@ def lock_with_approval_request(rollback: Rollback) -> Rollback:
     ApprovalRequest.objects.select_for_update().get(pk=approval_request_id)
     rollback = lock(rollback)
     if rollback.approval_request_id != approval_request_id:
-        raise approvals.StaleRequestError(
+        raise StaleRequestError(
             "The plan was just updated, so your action was not applied. Review the new plan.",
             plan_hash=rollback.plan_hash,
             state=rollback.state,
@@ -327,7 +330,7 @@ def begin(rollback: Rollback, by: Person | System) -> None:
     """Apply the side effects of a start: open the `during` checklists, begin incident recovery, wake a worker."""
     checklists.open_checklists(rollback, "during")
     if rollback.kind == "rollback":
-        operations.start_recovery(rollback.incident, by=by)
+        lifecycle.start_recovery(rollback.incident, by=by)
     wake.wake_on_commit(rollback)
 
 

@@ -8,14 +8,14 @@ from django.db import transaction
 
 from apps.core.locks import advisory_lock
 from apps.deployments import events
-from apps.deployments.models.services import Environment, EnvironmentConnection
-from apps.deployments.services.locks import lock_environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.services import lock_environment
+from apps.incidents.models import Incident
 from apps.providers.models import Runner
 from apps.providers.registry import get_provider
 from apps.providers.runner_environments import is_allowed
-from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease
-from apps.releases.tracking.local_rollbacks import apply_local_rollback
+from apps.providers.runners import LocalRollbackReport, ReportedRelease
+from apps.releases.tracking import apply_local_rollback
 from apps.timeline.audit_log import get_subject_kind, record_event
 from apps.timeline.models import Event
 from rollback_portal.runner.protocol import LocalOutcome

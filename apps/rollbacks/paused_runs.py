@@ -18,15 +18,14 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.models import Person, RoleAssignment
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.handlers import Fact
-from apps.approvals.rules.evaluation import SubjectPolicy
+from apps.approvals.requests import Fact, request_approval
+from apps.approvals.rules import SubjectPolicy
 from apps.core.clock import database_now
 from apps.rollbacks import step_requests
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, DefaultRule, evaluate_for_run
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title
@@ -106,7 +105,7 @@ def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> A
     lock_rules_shared(rollback.organisation_id)  # blocks changes to those rules until commit
     default_rule = DefaultRule(one_approver, rollback.approval_request.required_permission)
     policy_decision = evaluate_for_run(rollback, RESUME_KIND, default_rule)
-    return lifecycle.request_approval(
+    return request_approval(
         organisation=rollback.organisation,
         kind=RESUME_KIND,
         title=format_step_request_title(rollback, f"Resume {rollback.reference}: {step.name}"),

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from apps.accounts import permission_codes
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import Actor, can_see, may
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models.services import Environment
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import Environment
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 

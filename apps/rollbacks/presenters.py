@@ -8,13 +8,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, NamedTuple, TypeVar
 
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.services import Deployment, Environment
-from apps.playbooks.definition.playbook import Definition
+from apps.approvals.rules import join_names
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.models.runs import Rollback, Step
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding, Rollback, Step
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import Effects

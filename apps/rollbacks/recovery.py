@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from apps.accounts.models import Person
-from apps.incidents.impact import scope
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents import lifecycle as incidents
+from apps.incidents.impact import lock_incident
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, System
 
@@ -35,7 +34,7 @@ def _update_incident(
 
     The incident is locked first, so that of two runs that end together, the second sees that the first has ended.
     """
-    scope.lock_incident(incident)
+    lock_incident(incident)
     runs_in_progress = incident.rollbacks.filter(kind="rollback", state__in=EXCLUSIVE_STATES)
     if ended_run:  # its row still looks active, because its final state is written at the end of this transaction
         runs_in_progress = runs_in_progress.exclude(pk=ended_run.pk)

@@ -1,14 +1,14 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.deployments.freezes import lifting
-from apps.deployments.services.archiving import register_archive_blocker
-from apps.incidents.follow_ups import next_step
-from apps.incidents.lifecycle import merging
-from apps.people.users.erasure import register_erasure_blocker
-from apps.providers.connections.webhooks import hook_received
-from apps.releases.tracking import release_changes
-from apps.releases.verification.hooks import register_verification_blocker
+from apps.approvals.requests import register_decision_handlers
+from apps.deployments.freezes import LIFT_KIND, on_lift_approved
+from apps.deployments.services import register_archive_blocker
+from apps.incidents import lifecycle as incident_lifecycle
+from apps.incidents.follow_ups import register_resolution_blocker
+from apps.people.users import register_erasure_blocker
+from apps.providers.connections import hook_received
+from apps.releases.tracking import register_cause_resolver
+from apps.releases.verification import register_verification_blocker
 from apps.rollbacks import (
     blockers,
     commands,
@@ -49,9 +49,7 @@ register_decision_handlers(step_requests.SKIP_KIND, granted=results.skip, facts=
 register_decision_handlers(step_requests.ADOPT_KIND, granted=results.adopt, facts=results.get_approval_facts)
 register_decision_handlers(step_requests.RETRY_KIND, granted=results.resend, facts=results.get_approval_facts)
 # This handler marks the votes as used itself, after it has locked the organisation.
-register_decision_handlers(
-    lifting.LIFT_KIND, granted=lifting.on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False
-)
+register_decision_handlers(LIFT_KIND, granted=on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False)
 
 
 # Webhooks: called once per signed delivery, in the delivery's transaction.
@@ -59,9 +57,9 @@ hook_received.connect(wake.on_webhook_received)
 
 
 # A blocker explains why rollbacks prevent an operation, such as merging incidents or erasing a user.
-merging.register_merge_blocker(incident_merging.get_merge_blocker)
-next_step.register_resolution_blocker(blockers.describe_pending_cleanup)
+incident_lifecycle.register_merge_blocker(incident_merging.get_merge_blocker)
+register_resolution_blocker(blockers.describe_pending_cleanup)
 register_archive_blocker(blockers.list_unfinished_runs)
 register_erasure_blocker(blockers.get_erasure_blocker)
-release_changes.register_cause_resolver(release_cause.find_release_cause)
+register_cause_resolver(release_cause.find_release_cause)
 register_verification_blocker(environment_queue.describe_verification_blocker)

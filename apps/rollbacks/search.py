@@ -5,27 +5,29 @@ from __future__ import annotations
 from django.db.models import Case, Func, Q, UUIDField, Value, When
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import (
+from apps.accounts.permissions import (
+    Principal,
     Visibility,
     filter_by_visibility,
     get_internal_visibility,
     get_visibility,
+    may_in_any_scope,
 )
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.labels import get_label, restrict_title_match
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.web.search.candidates import (
+from apps.incidents.models import Incident
+from apps.incidents.page import get_label, restrict_title_match
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.web.search import (
     MAX_INTERSECTED_TERMS,
     TRIGRAM_LENGTH,
     IndexLookup,
+    Reference,
+    ResultKind,
+    SearchQuery,
+    SearchResult,
     build_candidate_filter,
     match_recent,
+    search_source,
 )
-from apps.web.search.query import Reference, SearchQuery
-from apps.web.search.registry import ResultKind, SearchResult, search_source
 
 RESULT_FIELDS = (
     *("number", "state", "proposed_at", "approval_request__title"),

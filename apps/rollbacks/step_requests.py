@@ -12,11 +12,11 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle
+from apps.approvals.requests import void_request
 from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.states import FINAL_STATES, STEP_TRANSITIONS, RollbackState
 from apps.timeline.audit_log import SYSTEM, System
@@ -47,7 +47,7 @@ def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[
 def withdraw(approval_requests: Iterable[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void the approval requests and their votes."""
     for approval_request in approval_requests:
-        lifecycle.void_request(approval_request, by=by, reason=reason)
+        void_request(approval_request, by=by, reason=reason)
 
 
 def get_all_open_requests() -> QuerySet[ApprovalRequest]:

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from celery import shared_task
 
-from apps.approvals.requests import expiry
+from apps.approvals.requests import process_deadlines
 from apps.rollbacks import step_requests
 from apps.rollbacks.engine import anchoring, drift_watch, loop, step_approvals, worker
 from apps.rollbacks.groups import coordinator
@@ -44,4 +44,4 @@ def advance_due() -> None:
 
 @shared_task(ignore_result=True)
 def close_overdue() -> None:
-    expiry.process_deadlines()
+    process_deadlines()

@@ -7,8 +7,7 @@ from datetime import datetime
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Attempt, FollowUpStage, Rollback, Step
+from apps.rollbacks.models import Attempt, FollowUpStage, Rollback, RollbackGroup, Step
 from apps.rollbacks.states import (
     ATTEMPT_TRANSITIONS,
     FINAL_STATES,
@@ -18,7 +17,7 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 from apps.timeline.audit_log import DetailValue, EventActor, record_event
 from apps.timeline.event_kinds import EventKind
 

@@ -16,7 +16,7 @@ from kombu.exceptions import OperationalError
 from apps.core.celery import app as celery_app
 from apps.core.clock import database_now
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.states import RollbackState
 

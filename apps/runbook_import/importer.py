@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any
 
-from apps.playbooks.definition.playbook import Definition
+from apps.playbooks.definition import Definition
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.classifier import Entry
 from apps.runbook_import.extraction.drafts import Draft, DraftSelector

@@ -10,10 +10,10 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.playbooks import permissions
-from apps.playbooks.commands.requested import is_offer_key
-from apps.playbooks.lifecycle.publication import UNCHECKED_IMPORT
+from apps.playbooks.commands import is_offer_key
+from apps.playbooks.lifecycle import UNCHECKED_IMPORT
 from apps.playbooks.models import Document
 from apps.runbook_import import stored_drafts
 from apps.runbook_import.extraction.categories import BlockCategory

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.parser import parse
-from apps.playbooks.printing.fallbacks import load_connections
-from apps.playbooks.printing.runbook import CONNECTIONS_FENCE_INFO, SOURCE_FENCE_INFO, to_markdown
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.definition import Definition
+from apps.playbooks.file_format import parse
+from apps.playbooks.printing import CONNECTIONS_FENCE_INFO, SOURCE_FENCE_INFO, load_connections, to_markdown
+from apps.playbooks.yaml_text import InvalidPlaybookError
 from apps.runbook_import.line_report import LineReport
 from apps.runbook_import.text.source import UnreadableDocumentError
 

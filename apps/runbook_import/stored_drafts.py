@@ -15,10 +15,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.writer import content_hash, to_yaml
-from apps.playbooks.lifecycle import review
-from apps.playbooks.lifecycle import revisions as lifecycle
+from apps.playbooks import lifecycle as playbook_lifecycle
+from apps.playbooks.definition import Definition
+from apps.playbooks.file_format import content_hash, to_yaml
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.runbook_import.extraction.drafts import Draft
 from apps.runbook_import.importer import DEFAULT_SLUG, ImportResult, Outline
@@ -57,7 +56,7 @@ def find_detached(document: Document, revisions: Collection[Revision]) -> set[Re
     import_records = document.import_report.get("drafts", {})  # the hashes of each draft as it was imported
     records = {record["slug"]: record for record in import_records.values()}
     playbooks = [revision.playbook for revision in revisions]
-    ids_in_review = {open_review.revision.pk for open_review in review.list_open_reviews(playbooks)}
+    ids_in_review = {open_review.revision.pk for open_review in playbook_lifecycle.list_open_reviews(playbooks)}
     detached = set()
     for revision in revisions:
         record = records.get(revision.playbook.slug, {})
@@ -151,7 +150,7 @@ def _prune_drafts(
         elif definition and record.get("name", definition.name) == definition.name:  # old records have no name
             records[line] = record
         else:  # removed or renamed; a renamed draft is created again, so that its slug matches its name
-            lifecycle.discard(revision, by=by)
+            playbook_lifecycle.discard(revision, by=by)
             has_discarded = True
     return PrunedDrafts(records, conflicts, has_discarded)
 
@@ -250,10 +249,12 @@ def _write_draft(document: Document, revision: Revision | None, definition: Defi
     if revision is not None and revision.content_hash == content_hash(definition):
         return revision
     if revision is None:
-        revision = lifecycle.create_draft(document.organisation, by=by, content=to_yaml(definition), document=document)
+        revision = playbook_lifecycle.create_draft(
+            document.organisation, by=by, content=to_yaml(definition), document=document
+        )
     else:
         # `edits` is the revision's edit count, used as an optimistic lock.
-        revision = lifecycle.revise(revision, by=by, content=to_yaml(definition), edits=revision.edits)
+        revision = playbook_lifecycle.revise(revision, by=by, content=to_yaml(definition), edits=revision.edits)
     # The playbook row may have been created for an earlier draft. Until it is published, make it follow this one.
     unpublished_playbook = Playbook.objects.filter(pk=revision.playbook_id, published=None)
     unpublished_playbook.update(name=definition.name, kind=definition.kind)
@@ -274,7 +275,7 @@ def _get_unique_slug(document: Document, base_slug: str, used_slugs: Collection[
 
 def _is_slug_taken(document: Document, slug: str) -> bool:
     """Return True if the slug is reserved or in use. A new version of a document may reuse its predecessor's slugs."""
-    if slug in lifecycle.RESERVED_SLUGS:
+    if slug in playbook_lifecycle.RESERVED_SLUGS:
         return True
     same_slug = Playbook.objects.filter(organisation=document.organisation, slug=slug)
     is_in_use = same_slug.filter(revisions__isnull=False).exists()  # discarding all its drafts frees a playbook's slug

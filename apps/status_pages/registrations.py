@@ -1,9 +1,9 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.requests.lifecycle import register_decision_handlers
-from apps.incidents.follow_ups.commitments import register_follow_up_source
-from apps.incidents.lifecycle.merging import register_merge_handler
-from apps.providers.connections.webhooks import hook_received
+from apps.approvals.requests import register_decision_handlers
+from apps.incidents.follow_ups import register_follow_up_source
+from apps.incidents.lifecycle import register_merge_handler
+from apps.providers.connections import hook_received
 from apps.status_pages import removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions

@@ -7,9 +7,9 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.incidents.impact import copy_for_viewer, get_affected_services
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.updates.posting import list_receiving_audiences
@@ -18,8 +18,8 @@ from apps.timeline.models import Visibility
 
 def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
     """Return the notification rules (routes) that may receive the incident's updates for this audience."""
-    unrestricted_incident = scope.copy_for_viewer(incident, FULL_VISIBILITY)  # with all of its affected environments
-    services = scope.get_affected_services(unrestricted_incident)
+    unrestricted_incident = copy_for_viewer(incident, FULL_VISIBILITY)  # with all of its affected environments
+    services = get_affected_services(unrestricted_incident)
     clients = incident.affected.exclude(client=None).values("client")
     routes = Route.objects.select_related("connection").filter(
         Q(service=None) | Q(service__in=services),

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apps.incidents.states import IncidentState
-from apps.playbooks.definition.effects import Operation
+from apps.playbooks.definition import Operation
 
 S = IncidentState
 

@@ -21,7 +21,12 @@ from django.utils.cache import patch_cache_control
 from django.utils.deprecation import MiddlewareMixin
 from psycopg.errors import DeadlockDetected, LockNotAvailable, UniqueViolation
 
-from apps.accounts.authentication import reauthentication, sessions
+from apps.accounts.authentication import (
+    SESSION_CREDENTIAL,
+    TOKEN_CREDENTIAL,
+    ReauthenticationRequiredError,
+    redirect_to_reauthentication,
+)
 from apps.accounts.events import ACTION_DENIED
 from apps.accounts.models import Membership, Person, User
 from apps.core.api.problems import scim_error_response
@@ -30,7 +35,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError, N
 from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation import row_security
-from apps.timeline.live import stream
+from apps.timeline.live import bind_credential
 from apps.web import form_origin
 from apps.web.requests import Request, get_user
 from apps.web.rest_api import error_to_problem, problem_response
@@ -106,8 +111,8 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
         """Handle ApplicationError and database write conflicts; leave other exceptions to Django."""
-        if isinstance(exception, reauthentication.ReauthenticationRequiredError):
-            return reauthentication.redirect_to_reauthentication(request, exception)
+        if isinstance(exception, ReauthenticationRequiredError):
+            return redirect_to_reauthentication(request, exception)
         if isinstance(exception, ApplicationError):
             return render_error(request, exception)
         if isinstance(exception, DatabaseError):
@@ -137,9 +142,9 @@ def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase)
     """Attach the request's token or session to a live stream, which revalidates it while it is open."""
     token = getattr(request, "token", None)
     if token is not None:
-        stream.bind_credential(response, sessions.TOKEN_CREDENTIAL, str(token.pk))
+        bind_credential(response, TOKEN_CREDENTIAL, str(token.pk))
     elif getattr(request, "person", None) is not None:
-        stream.bind_credential(response, sessions.SESSION_CREDENTIAL, str(request.session.session_key))
+        bind_credential(response, SESSION_CREDENTIAL, str(request.session.session_key))
 
 
 def get_person_time_zone(person: Person) -> ZoneInfo:

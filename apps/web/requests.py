@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from django_htmx.middleware import HtmxDetails
 
     from apps.accounts.models import Organisation, Person, Token, User
-    from apps.accounts.permissions.actors import Principal
+    from apps.accounts.permissions import Principal
     from apps.core.api.deprecated_names import FieldNameTranslator
 
 

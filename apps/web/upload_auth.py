@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.conf import settings
 from django.http import HttpRequest
 
-from apps.accounts.authentication import sessions
+from apps.accounts.authentication import is_signed_in
 from apps.web.rest_api import RateLimitError, tokens
 
 
@@ -15,6 +15,6 @@ def is_authenticated(request: HttpRequest) -> bool:
     try:
         if token:
             return tokens.authenticate(token, request) is not None
-        return sessions.is_signed_in(request.COOKIES.get(settings.SESSION_COOKIE_NAME, ""))
+        return is_signed_in(request.COOKIES.get(settings.SESSION_COOKIE_NAME, ""))
     except RateLimitError:
         return False

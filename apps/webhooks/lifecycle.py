@@ -8,11 +8,10 @@ from urllib.parse import urlsplit
 
 from django.db import transaction
 
-from apps.accounts.authentication.sessions import CredentialRevocation
+from apps.accounts.authentication import CredentialRevocation
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE, SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.communications.runner_outages import list_administrators
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult

@@ -18,19 +18,18 @@ from apps.approvals.models import ApprovalRequest
 from apps.core.api.responses import ResponseSchema
 from apps.core.clock import format_timestamp
 from apps.deployments import events as deployments
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents import events as incidents
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.impact import get_environments
+from apps.incidents.models import Incident, Note
 from apps.paging import events as paging
 from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
 from apps.rollbacks import group_events as groups
-from apps.rollbacks.api.schemas.outcomes import PlannedEffect
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.api import PlannedEffect
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about, get_subject_kind
 from apps.timeline.event_kinds import EventKind, ReasonDetails
@@ -67,7 +66,7 @@ class IncidentEventData(EventData):
         is_about_incident = event.subject_kind == get_subject_kind(Incident)  # otherwise its note or environment
         incident_id = event.subject_id if is_about_incident else str(event.incident_id)
         incident = Incident.objects.select_related("service", "environment").get(pk=incident_id)
-        environments = scope.get_environments(incident)
+        environments = get_environments(incident)
         # Report the severity at the time of the event. If it has changed since, the next change has the old value.
         later_changes = get_events_about(incident).filter(kind=incidents.SEVERITY_CHANGED.name, seq__gt=event.seq or 0)
         severity = incident.severity

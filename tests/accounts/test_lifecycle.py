@@ -7,7 +7,7 @@ import pytest
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.accounts.standard_roles import STANDARD_ROLES
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.audit_log import SYSTEM

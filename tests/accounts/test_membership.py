@@ -13,7 +13,7 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.models import Membership, Organisation, Person
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.people.users.invitations import build_password_link
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts import permission_codes
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.timeline.audit_log import SYSTEM
 
 

@@ -8,11 +8,10 @@ import pytest
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role
-from apps.accounts.permissions.checks import list_roles_with_permission, may, may_in_any_scope
-from apps.accounts.permissions.visibility import can_see, get_visibility
+from apps.accounts.permissions import can_see, get_visibility, list_roles_with_permission, may, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment, Service
+from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.approvals.baseline import approve_configuration

@@ -14,28 +14,28 @@ from django.utils import timezone
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import (
+from apps.accounts.permissions import (
     FULL_VISIBILITY,
     Visibility,
     get_internal_visibility,
     get_visibility,
+    may,
     parse_visibility_key,
 )
 from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
-from apps.deployments.models.scheduling import ReleaseWindow, Reservation
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import ReleaseWindow, Reservation
 from apps.detection.models import Alert, AlertRule, Watch
 from apps.drills.models import Drill
 from apps.incidents.events import NOTE_ADDED
 from apps.incidents.timeline import notes, streams
 from apps.paging.models import Page
 from apps.people.access import tokens
+from apps.rollbacks import proposals
 from apps.rollbacks.groups import proposals as group_proposals
-from apps.rollbacks.proposals import proposing
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -54,7 +54,7 @@ __all__ = ["scenario", "shop"]
 def hidden_ids(scenario: Scenario) -> dict[str, str]:
     """IDs of the portal service's objects, which must stay hidden, by kind."""
     rollback = scenario.propose()
-    freeze = lifecycle.start_freeze(
+    freeze = start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="deployments",
@@ -95,7 +95,7 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
 
 def create_group(scenario: Scenario, rollback: Any) -> Any:
     """Propose a coordinated rollback whose only member is in the hidden environment."""
-    prepared = proposing.prepare(
+    prepared = proposals.prepare(
         scenario.incident, by=scenario.rae, revision=rollback.revision, target=scenario.good, inputs={}
     )
     return group_proposals.propose([group_proposals.MemberDraft(1, *prepared)])

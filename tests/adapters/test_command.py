@@ -205,7 +205,7 @@ def test_cancellation_kills_process_group(
 def test_command_dies_when_worker_is_killed(tmp_path: Path) -> None:
     (tmp_path / "hang.py").write_text(IGNORES_SIGTERM_SCRIPT)
     argv = [sys.executable, "-I", str(tmp_path / "hang.py")]
-    code = f"from rollback_portal.runner import processes; processes.run({argv!r}, {str(tmp_path)!r}, {{}}, 60)"
+    code = f"from rollback_portal.runner.system import processes; processes.run({argv!r}, {str(tmp_path)!r}, {{}}, 60)"
     worker = subprocess.Popen([sys.executable, "-c", code])
     pid_file = tmp_path / "pids"
     deadline = time.monotonic() + 20

@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 from apps.checks.allowed_queries import get_query_denial_reason
 from apps.checks.manual_checks import run_check
 from apps.core.exceptions import ApplicationError
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

@@ -12,7 +12,7 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

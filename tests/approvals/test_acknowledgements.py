@@ -13,7 +13,7 @@ from apps.approvals.models import PendingAcknowledgement
 from apps.approvals.requests import acknowledgements, expiry
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
@@ -79,7 +79,7 @@ def test_overdue_event_is_recorded_once_for_active_people(team: Any) -> None:
 
 
 def test_incident_shows_pending_acknowledgement_count(team: Any) -> None:
-    incident = operations.declare(
+    incident = lifecycle.declare(
         team.organisation,
         by=team.rae,
         title="Down",

@@ -11,7 +11,7 @@ from apps.approvals import approver_preview
 from apps.approvals.approver_preview import PreviewQuery
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -59,8 +59,8 @@ def production(team: Any) -> Any:
 def portal(team: Any) -> None:
     """Publish two playbooks, portal-rollback and portal-restore. Both need a founder and a client success lead."""
     for text in (PLAYBOOK, RESTORE):
-        draft = revisions.create_draft(team, by=SYSTEM, content=text)
-        revisions.publish(draft, by=SYSTEM, comment="For the test")
+        draft = lifecycle.create_draft(team, by=SYSTEM, content=text)
+        lifecycle.publish(draft, by=SYSTEM, comment="For the test")
 
 
 def get_preview(team: Any, environment: Any = None, **params: Any) -> approver_preview.ApproverPreview:

@@ -20,6 +20,7 @@ from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
+from apps.approvals.requests.votes import StaleRequestError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -178,7 +179,7 @@ def test_break_glass_requires_reason_current_hash_and_accepted_losses(enabled_te
     valid_fields = {"accepts": ["Ten links"], "confirm": "portal"}
     for invalid_fields, error in (
         ({"reason": " "}, InvalidInputError),
-        ({"content_hash": "0" * 64}, questions.StaleRequestError),
+        ({"content_hash": "0" * 64}, StaleRequestError),
         ({"accepts": []}, InvalidInputError),
         ({"confirm": "x"}, InvalidInputError),
     ):

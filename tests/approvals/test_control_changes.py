@@ -23,7 +23,7 @@ from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.people.roles import changes, directory_groups
 from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM

@@ -14,8 +14,10 @@ from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.handlers import get_facts
 from apps.people.roles.changes import set_grant
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks import lifecycle
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client.api_client import UsageError
@@ -62,7 +64,7 @@ def rule(team: Any, ines: Any) -> Rule:
 
 @pytest.fixture
 def draft(team: Any, hanna: Any) -> Revision:
-    return revisions.create_draft(team, by=hanna, content=TEXT)
+    return lifecycle.create_draft(team, by=hanna, content=TEXT)
 
 
 def get_state(draft: Revision) -> str:
@@ -71,18 +73,18 @@ def get_state(draft: Revision) -> str:
 
 
 def test_publishes_immediately_without_rule(draft: Revision, hanna: Any) -> None:
-    revisions.publish(draft, by=hanna, comment="First")
+    lifecycle.publish(draft, by=hanna, comment="First")
     assert get_state(draft) == "published"
     assert not ApprovalRequest.objects.exists()
 
 
 def test_rule_defers_publication_until_approved(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
-    revisions.publish(draft, by=hanna, comment="First")
+    lifecycle.publish(draft, by=hanna, comment="First")
     assert get_state(draft) == "draft"
     approval_request = review.get_open_requests(draft).get()
     assert approval_request.rule["because"] == "CTO must approve: required by “Two for a playbook” at any severity."
     with raises_code("already_asked"):
-        revisions.publish(draft, by=hanna, comment="Again")
+        lifecycle.publish(draft, by=hanna, comment="Again")
     questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(draft) == "published"
     draft.refresh_from_db()
@@ -90,9 +92,9 @@ def test_rule_defers_publication_until_approved(draft: Revision, hanna: Any, ine
 
 
 def test_editing_draft_withdraws_approval_request(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
-    revisions.publish(draft, by=hanna, comment="First")
+    lifecycle.publish(draft, by=hanna, comment="First")
     approval_request = review.get_open_requests(draft).get()
-    revisions.revise(draft, by=hanna, content=TEXT.replace("any_of: [incident-commander]", "all_of: []"), edits=0)
+    lifecycle.revise(draft, by=hanna, content=TEXT.replace("any_of: [incident-commander]", "all_of: []"), edits=0)
     with raises_code("decided"):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(draft) == "draft"
@@ -102,7 +104,7 @@ def test_publication_fails_without_eligible_approver(draft: Revision, hanna: Any
     ines.active = False
     ines.save()
     with raises_code("nobody_else"):
-        revisions.publish(draft, by=hanna, comment="First")
+        lifecycle.publish(draft, by=hanna, comment="First")
 
 
 def test_api_returns_202_while_approval_is_pending(draft: Revision, hanna: Any, rule: Rule) -> None:
@@ -137,13 +139,13 @@ def test_page_shows_required_approval(draft: Revision, hanna: Any, rule: Rule) -
 def test_weakening_playbook_approvals_requires_second_approver(
     draft: Revision, hanna: Any, ines: Any, approvals_yaml: str
 ) -> None:
-    revisions.publish(draft, by=hanna, comment="First")
+    lifecycle.publish(draft, by=hanna, comment="First")
     weaker = TEXT.replace("{any_of: [incident-commander]}", approvals_yaml)
-    new_draft = revisions.revise(revisions.restore(draft, by=hanna), by=hanna, content=weaker, edits=0)
-    revisions.publish(new_draft, by=hanna, comment="For tonight")
+    new_draft = lifecycle.revise(lifecycle.restore(draft, by=hanna), by=hanna, content=weaker, edits=0)
+    lifecycle.publish(new_draft, by=hanna, comment="For tonight")
     assert get_state(new_draft) == "draft"
     approval_request = review.get_open_requests(new_draft).get()
-    assert "runs require fewer or different approvers" in questions.get_facts(approval_request)[1].text
+    assert "runs require fewer or different approvers" in get_facts(approval_request)[1].text
     questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(new_draft) == "published"
     assert describe_recent_changes(new_draft.organisation_id) == [f"{approval_request.title}: Hanna, approved by Ines"]
@@ -153,17 +155,17 @@ def test_scoped_approver_counts_as_second_approver(draft: Revision, hanna: Any, 
     auditor = Role.objects.get(organisation=team, slug="auditor")
     set_grant(auditor, ServiceFactory(organisation=team), permission_codes=["approve"], by=SYSTEM)
     PersonFactory(organisation=team, roles=["auditor"])
-    weaker = revisions.revise(
+    weaker = lifecycle.revise(
         draft, by=hanna, content=TEXT.replace("any_of: [incident-commander]", "all_of: []"), edits=0
     )
-    revisions.publish(weaker, by=hanna, comment="For tonight")
+    lifecycle.publish(weaker, by=hanna, comment="For tonight")
     assert get_state(weaker) == "draft"
 
 
 def test_new_playbook_without_approvals_requires_second_approver(hanna: Any, ines: Any, team: Any) -> None:
     text = TEXT.replace("slug: shop", "slug: shop-tonight").replace("any_of: [incident-commander]", "all_of: []")
-    new_draft = revisions.create_draft(team, by=hanna, content=text)
-    revisions.publish(new_draft, by=hanna, comment="For tonight")
+    new_draft = lifecycle.create_draft(team, by=hanna, content=text)
+    lifecycle.publish(new_draft, by=hanna, comment="For tonight")
     assert get_state(new_draft) == "draft"
 
 
@@ -171,23 +173,23 @@ def test_removing_the_other_approvers_does_not_allow_weakening_alone(draft: Revi
     admin = PersonFactory(organisation=team, roles=["admin"])
     for approver in (draft.created_by, ines):
         deactivate_person(approver, by=admin)
-    revisions.publish(draft, by=admin, comment="Weakens nothing")
+    lifecycle.publish(draft, by=admin, comment="Weakens nothing")
     weaker = TEXT.replace("any_of: [incident-commander]", "all_of: []")
-    weaker_draft = revisions.create_draft(team, by=admin, content=weaker)
+    weaker_draft = lifecycle.create_draft(team, by=admin, content=weaker)
     with raises_code("others_removed"):
-        revisions.publish(weaker_draft, by=admin, comment="For tonight")
+        lifecycle.publish(weaker_draft, by=admin, comment="For tonight")
     assert (get_state(draft), get_state(weaker_draft)) == ("published", "draft")
 
 
 def test_sole_approver_can_weaken_a_playbook(hanna: Any, team: Any) -> None:
     weaker = TEXT.replace("any_of: [incident-commander]", "all_of: []")
-    weaker_draft = revisions.create_draft(team, by=hanna, content=weaker)
-    revisions.publish(weaker_draft, by=hanna, comment="Team of one")
+    weaker_draft = lifecycle.create_draft(team, by=hanna, content=weaker)
+    lifecycle.publish(weaker_draft, by=hanna, comment="Team of one")
     assert get_state(weaker_draft) == "published"
 
 
 def test_no_vote_is_offered_without_the_diff(draft: Revision, hanna: Any, ines: Any, rule: Rule) -> None:
-    revisions.publish(draft, by=hanna, comment="First")
+    lifecycle.publish(draft, by=hanna, comment="First")
     client = make_api_client(ines)
     pending_requests = client.get("/api/v1/approvals").json()["items"]
     with pytest.raises(UsageError, match="only in the portal"):

@@ -20,7 +20,8 @@ from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.vote_withdrawal import get_own_vote
+from apps.approvals.requests.handlers import close_request
+from apps.approvals.requests.vote_withdrawal import get_own_vote, withdraw_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.timeline.audit_log import record_event
@@ -42,10 +43,10 @@ def approve(approval_request: ApprovalRequest, person: Any, **kwargs: Any) -> Vo
 def test_withdrawn_vote_does_not_count_and_can_be_recast(team: Any) -> None:
     approval_request = team.request_approval()
     first_vote = approve(approval_request, team.ava)
-    withdrawn = lifecycle.withdraw_vote(first_vote, by=team.ava)
+    withdrawn = withdraw_vote(first_vote, by=team.ava)
     assert withdrawn.withdrawn_at
     # Withdrawing again is a no-op.
-    assert lifecycle.withdraw_vote(first_vote, by=team.ava).withdrawn_at == withdrawn.withdrawn_at
+    assert withdraw_vote(first_vote, by=team.ava).withdrawn_at == withdrawn.withdrawn_at
     approve(approval_request, team.cleo)
     approval_request.refresh_from_db()
     assert approval_request.state == "open"
@@ -65,12 +66,12 @@ def test_only_own_unconsumed_vote_can_be_withdrawn(team: Any) -> None:
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with pytest.raises(ForbiddenError):
-        lifecycle.withdraw_vote(vote, by=team.cleo)
+        withdraw_vote(vote, by=team.cleo)
     with pytest.raises(NotFoundError):
         get_own_vote(approval_request, team.cleo)
     approve(approval_request, team.cleo)
     with pytest.raises(ApplicationError) as exc_info:
-        lifecycle.withdraw_vote(vote, by=team.ava)
+        withdraw_vote(vote, by=team.ava)
     assert "already approved" in exc_info.value.message
     vote.refresh_from_db()
     assert vote.withdrawn_at is None
@@ -81,7 +82,7 @@ def test_database_rejects_withdrawal_after_decision(team: Any, state: str) -> No
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with transaction.atomic():
-        lifecycle.close_request(ApprovalRequest.objects.get(pk=approval_request.pk), state)
+        close_request(ApprovalRequest.objects.get(pk=approval_request.pk), state)
         record_event(events.EXPIRED, approval_request, by=team.rae, title="x")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         record_event(events.VOTE_WITHDRAWN, approval_request, by=team.ava, title="x", role="x")
@@ -97,7 +98,7 @@ def test_database_requires_audited_withdrawal_and_blocks_other_updates(team: Any
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Vote.objects.filter(pk=vote.pk).update(withdrawn_at=database_now())
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG012"
-    withdrawn = lifecycle.withdraw_vote(vote, by=team.ava)
+    withdrawn = withdraw_vote(vote, by=team.ava)
     changes: list[dict[str, Any]] = [
         {"withdrawn_at": None},
         {"decision": "reject"},
@@ -124,7 +125,7 @@ def test_withdrawal_racing_last_vote_has_one_winner(pair: RacePool, team: Any) -
         approval_request = team.request_approval()
         vote = approve(approval_request, team.ava)
         vote_outcome, withdrawal_outcome = pair.run_interleaved(
-            number, partial(approve, approval_request, team.cleo), partial(lifecycle.withdraw_vote, vote, by=team.ava)
+            number, partial(approve, approval_request, team.cleo), partial(withdraw_vote, vote, by=team.ava)
         )
         approval_request.refresh_from_db()
         vote = Vote.all_objects.get(pk=vote.pk)
@@ -148,7 +149,7 @@ def test_concurrent_withdrawals_record_one_event(team: Any) -> None:
     approval_request = team.request_approval()
     vote = approve(approval_request, team.ava)
     with race_pool(10) as pool:
-        outcomes = pool.run_simultaneously(*[partial(lifecycle.withdraw_vote, vote, by=team.ava)] * 10)
+        outcomes = pool.run_simultaneously(*[partial(withdraw_vote, vote, by=team.ava)] * 10)
     assert len({outcome.value.withdrawn_at for outcome in outcomes}) == 1
     assert Event.objects.filter(kind=events.VOTE_WITHDRAWN.name, subject_id=str(approval_request.pk)).count() == 1
 

@@ -21,7 +21,7 @@ from apps.approvals.rules import removed_approvers
 from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.vocabulary import REQUEST_KINDS
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.people.roles import changes, directory_groups
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in

@@ -11,13 +11,14 @@ from django.urls import clear_url_caches
 from django.utils import timezone
 
 from apps import assistants
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.assistants import references
 from apps.assistants.results import MAX_RESULT_LENGTH, build_result
 from apps.assistants.tools import TOOLS
 from apps.detection.detections import record_detection
-from apps.incidents.lifecycle import merging, operations
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident, Note
 from apps.incidents.timeline import notes
 from apps.portal import urls
 from apps.portal.http import errors
@@ -58,7 +59,7 @@ def incident(rae, environment):
 
 def declare(person, environment):
     fields = {"title": "Checkout fails", "severity": "P2", "summary": "Internal detail"}
-    return operations.declare(
+    return lifecycle.declare(
         person.organisation, by=person, service=environment.service, environment=environment, **fields
     )
 

@@ -10,16 +10,16 @@ from apps.approvals.requests.ballot import Ballot
 from apps.chat.live_messages import _iter_approval_facts
 from apps.core.exceptions import ApplicationError
 from apps.detection.one_click_rollback import find_pending_rollback
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope import add_environments
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
-from apps.rollbacks import commands
+from apps.rollbacks import commands, proposals
 from apps.rollbacks.events import PROPOSED
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approved_plan
 from apps.rollbacks.planning.approval_rules import withdraw_outdated
-from apps.rollbacks.proposals import declaration, proposing
+from apps.rollbacks.proposals import declaration
 from apps.timeline.models import Event
 from apps.webhooks.payloads import build_payload
 from rollback_portal.client.rollbacks import _format_requester
@@ -105,14 +105,14 @@ def test_proposal_without_approvers_waits_for_its_owner(scenario, assistant):
         vote(rollback, colleague)
 
     first_request = rollback.approval_request
-    rollback = proposing.replan(rollback, *proposing.prepare_replan(rollback, by=scenario.rae))
+    rollback = proposals.replan(rollback, *proposals.prepare_replan(rollback, by=scenario.rae))
     requests = ApprovalRequest.objects.filter(pk=rollback.approval_request_id)
     assert_database_refuses(Rollback.objects.all(), "A person must approve or start", state="queued")
     assert_database_refuses(requests, "immutable", via_assistant=False)
     assert_database_refuses(requests, "assistant_proposal_has_own_decision", pre_approval=first_request)
     assert scenario.start(rollback).state == "queued"
-    persons_run = proposing.propose(
-        *proposing.prepare(
+    persons_run = proposals.propose(
+        *proposals.prepare(
             scenario.incident, by=scenario.rae, revision=rollback.revision, target=scenario.good, inputs={}
         )
     )
@@ -187,7 +187,7 @@ def test_declared_severity_selects_approvers_only_once_confirmed(calm_scenario, 
 def test_plan_uses_the_declared_text_only_once_confirmed(calm_scenario, assistant):
     def plan_as_person():
         incident = declaration.select_incident([calm_scenario.environment], by=calm_scenario.rae)
-        _, draft = proposing.prepare(
+        _, draft = proposals.prepare(
             incident, by=calm_scenario.rae, revision=revision, target=calm_scenario.good, inputs={}
         )
         return draft.canonical.decode()

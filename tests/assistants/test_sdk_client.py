@@ -7,8 +7,8 @@ import pytest
 from django.db import connection
 
 from apps.assistants import tools
-from apps.incidents.models.incidents import Incident, Note
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.models import Incident, Note
+from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.assistants.support.client import run_sdk_client

@@ -10,7 +10,7 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.instance.databases import valkey
 from rollback_portal.simulators import Simulators, run
 from tests.benchmarks.helpers import format_latencies, start_workers, wait_until

@@ -16,15 +16,13 @@ from statistics import median
 from django.db import transaction
 
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks import commands
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.rollbacks import commands, proposals
 from apps.rollbacks.groups import proposals as group_proposals
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.available_playbooks import list_available
-from apps.rollbacks.proposals import proposing
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.benchmarks.helpers import start_workers, wait_until
@@ -104,9 +102,9 @@ class Company:
     def time_single(self) -> float:
         incident, _ = self.create_outage(1)
         revision = list_available(incident, "rollback")[0][0].published
-        target = proposing.select_target(incident, revision, None)
-        prepared = proposing.prepare(incident, by=self.requester, revision=revision, target=target, inputs={})
-        rollback = proposing.propose(*prepared)
+        target = proposals.select_target(incident, revision, None)
+        prepared = proposals.prepare(incident, by=self.requester, revision=revision, target=target, inputs={})
+        rollback = proposals.propose(*prepared)
         return self._approve_and_wait(rollback, rollback)
 
     def time_coordinated(self, environment_count: int) -> float:

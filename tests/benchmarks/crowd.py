@@ -19,7 +19,7 @@ from django.db import connection
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.status_page.live import NEWEST_FIRST
 from apps.status_pages.updates.lifecycle import post_update
-from apps.timeline.live.stream import RENDERERS
+from apps.timeline.live.topics import RENDERERS
 from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress
 from tests.accounts.factories import PersonFactory

@@ -17,14 +17,13 @@ from django.db.backends.utils import CursorWrapper
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
 from apps.approvals.requests.ballot import Ballot
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.people.roles.changes import create_role
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.models import Playbook
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.benchmarks.helpers import wait_until
 
@@ -116,9 +115,9 @@ def finished_rollback(slug: str) -> Rollback:
     commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
     revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
     assert revision is not None
-    target = proposing.select_target(incident, revision, None)
-    rollback = proposing.propose(
-        *proposing.prepare(incident, by=commander, revision=revision, target=target, inputs={})
+    target = proposals.select_target(incident, revision, None)
+    rollback = proposals.propose(
+        *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
     )
     approval_request = rollback.approval_request
     ballot = Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm)

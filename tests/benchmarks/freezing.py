@@ -6,7 +6,7 @@ import time
 
 from django.db import transaction
 
-from apps.deployments.freezes.lifecycle import freeze
+from apps.deployments.freezes.lifecycle import start_freeze
 from tests.benchmarks.helpers import start_workers, wait_until
 from tests.benchmarks.recording_server import recording_server
 from tests.benchmarks.stack import BenchmarkStack
@@ -48,7 +48,7 @@ def _freeze(team: Team) -> float:
     commit_times: list[float] = []
     with transaction.atomic():
         transaction.on_commit(lambda: commit_times.append(time.time()))  # registered first, so it runs first
-        freeze(team.organisation, by=team.rae, stops="rollbacks", scope="organisation", reason="Benchmark")
+        start_freeze(team.organisation, by=team.rae, stops="rollbacks", scope="organisation", reason="Benchmark")
     return commit_times[0]
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from django.db import connections
 from django.db.models import Max
 
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from tests.benchmarks.helpers import start_workers, wait_until
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team

@@ -24,8 +24,9 @@ from django.utils import timezone
 
 from apps.checks import probe
 from apps.checks.models import Probe
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection, FreezeSwitch
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, FreezeSwitch
 from apps.providers.connections import credentials
+from apps.providers.encryption import encrypt
 from apps.providers.models import Connection
 from apps.releases.targets import probe as target_probe
 from apps.releases.tracking import host_polling
@@ -132,7 +133,7 @@ def copy_environment(template: Environment, count: int) -> None:
     }
     for number in range(count):
         hosting = _clone(link.connection, name=f"Hosting {number}")
-        hosting.encrypted_credentials = credentials.encrypt(dict(secrets), credentials.get_encryption_context(hosting))
+        hosting.encrypted_credentials = encrypt(dict(secrets), credentials.get_encryption_context(hosting))
         environment = _clone(template, name=f"region-{number}", live=None)
         environment.next_targets_poll_at = now + target_probe.PROBE_INTERVAL * number / count
         environment.next_poll_at = due_at = now + host_polling.POLL_INTERVAL * number / count

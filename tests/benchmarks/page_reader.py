@@ -14,7 +14,7 @@ from django.test import Client
 from django.urls import resolve, reverse
 
 from apps.accounts.models import Organisation, Person
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.people.access.tokens import create_token, revoke_token
 from apps.portal.api.root import api
 from tests.openapi import omit_deprecated

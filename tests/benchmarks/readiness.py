@@ -19,8 +19,7 @@ from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.databases import baselines, reading
 from apps.databases.models import SchemaSource
-from apps.deployments.models.images import ImageState, RegistryImage
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection, ImageState, RegistryImage
 from apps.health.models import ReleaseObservation
 from apps.providers.models import Connection
 from apps.readiness import checking, rechecks

@@ -23,7 +23,10 @@ os.environ.setdefault("SECRET_KEY", "unused")
 os.environ.setdefault("DATABASE_URL", "postgres:///unused")  # the models are never saved
 django.setup()
 
-from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, VerificationState  # noqa: E402
+from apps.deployments.models import (  # noqa: E402
+    DEFAULT_VERIFICATION_MINUTES,
+    VerificationState,
+)
 from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample  # noqa: E402
 from apps.health.window import MINUTE, Window  # noqa: E402
 from apps.releases.verification import baseline  # noqa: E402

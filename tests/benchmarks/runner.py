@@ -17,7 +17,7 @@ from django.urls import reverse
 from apps.playbooks.models import Revision
 from apps.providers.connections import lifecycle as connections
 from apps.providers.runners import lifecycle as runners
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress

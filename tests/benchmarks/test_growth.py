@@ -16,7 +16,7 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.incidents.timeline import streams
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.models import Event
@@ -33,7 +33,7 @@ def incident(transactional_db: None) -> Any:
     from tests.accounts.factories import PersonFactory
 
     rae = PersonFactory(organisation=environment.organisation, roles=["incident-commander"])
-    return operations.declare(
+    return lifecycle.declare(
         environment.organisation,
         by=rae,
         title="Slow",

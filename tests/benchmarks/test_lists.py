@@ -17,11 +17,11 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import AlertRule, Watch
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.status_pages.models import Route, StatusPage, Subscription

@@ -8,13 +8,12 @@ from typing import Any
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
-from apps.incidents.lifecycle import operations as incidents
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.incidents import lifecycle as incidents
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Revision
 from apps.providers.models import Connection
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -79,10 +78,10 @@ class Team:
             service=environment.service,
             environment=environment,
         )
-        proposal_input, draft = proposing.prepare(
+        proposal_input, draft = proposals.prepare(
             incident, by=self.rae, revision=revision, target=good_release, inputs={}
         )
-        return proposing.propose(proposal_input, draft)
+        return proposals.propose(proposal_input, draft)
 
     def approve(self, rollback: Rollback) -> None:
         """Give the one required approval."""

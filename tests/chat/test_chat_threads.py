@@ -19,8 +19,8 @@ from apps.chat.threads import set_mention_policy
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.incidents.routes import create_route
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.lifecycle import operations
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import lifecycle
 from apps.notifications.models import Notification
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.consumers import consume_events
@@ -54,8 +54,8 @@ def test_thread_root_tracks_incident_status(slack, incident, ian, environment):
     assert (request_message["thread_ts"], request_message["broadcast"]) == (root_message["ts"], True)
     assert list_button_actions(request_message) == []
     # Status changes edit the root message instead of posting new ones.
-    operations.take_command(incident, by=ian)
-    operations.identify(incident, by=ian)
+    lifecycle.take_command(incident, by=ian)
+    lifecycle.identify(incident, by=ian)
     deliver()
     blocks_json = json.dumps(slack.list_messages()[0]["blocks"])
     assert "P1: Identified" in blocks_json
@@ -98,7 +98,7 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
 def test_rate_limited_edit_is_retried_later(slack, incident, ian):
     consume_events()
     deliver()
-    operations.identify(incident, by=ian)
+    lifecycle.identify(incident, by=ian)
     LiveMessage.objects.update(next_check_at="2020-01-01T00:00Z")
     slack.simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
     assert live_messages.refresh_due() == 0
@@ -118,7 +118,7 @@ def test_partner_thread_contains_only_public_content(slack, incident, ian, envir
         settings={"channel": "portal-release"},
     )
     create_route(environment.organisation, by=amy, name="Partners", audience="public", connection=other_connection)
-    operations.take_command(incident, by=ian)
+    lifecycle.take_command(incident, by=ian)
     post_update(incident, by=ian, audience="internal", text=CANARY)
     post_update(incident, by=ian, audience="public", text=f"Some pages fail to load {CANARY.partition(' ')[2]}")
     consume_events()
@@ -147,8 +147,8 @@ def test_channel_mentions_follow_admin_settings(slack, environment, ian, browser
     deliver()
     assert not any("<!" in message["text"] for message in slack.list_messages())
     # Raising the severity does.
-    operations.change_severity(second, severity="P1", by=ian)
-    operations.change_severity(second, severity="P0", by=ian)
+    lifecycle.change_severity(second, severity="P1", by=ian)
+    lifecycle.change_severity(second, severity="P0", by=ian)
     deliver()
     mentions = [
         message["text"].partition("\n")[0]

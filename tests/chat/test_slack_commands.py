@@ -12,10 +12,10 @@ from django.utils import timezone
 
 from apps.accounts.lifecycle import reactivate_person
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.actors import SCIM
+from apps.accounts.permissions import SCIM
 from apps.approvals.models import ApprovalRequest
 from apps.chat import commands, incident_forms, interactions
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.models import Incident, Note
 from apps.notifications.models import ChatAccount
 from apps.providers.connections import listeners
 from apps.providers.connections.lifecycle import replace_credentials

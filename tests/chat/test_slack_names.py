@@ -3,7 +3,7 @@
 import pytest
 
 from apps.chat import role_mentions
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.models import Incident, Note
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.slack import modals
 from tests.accounts.factories import PersonFactory

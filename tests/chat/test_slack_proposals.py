@@ -16,7 +16,7 @@ from apps.chat import accounts, submissions
 from apps.chat.models import ChatSubmission
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration

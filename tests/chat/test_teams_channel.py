@@ -9,7 +9,7 @@ import pytest
 from apps.approvals.requests import lifecycle as questions
 from apps.chat.role_mentions import set_groups
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.notifications.models import Notification
 from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -81,7 +81,7 @@ def test_workflow_posts_approval_request_and_updates_with_mentions(provider_simu
 def test_app_uses_one_thread_and_edits_its_messages(provider_simulators, environment, incident, ian):
     approval_request = request_approval(incident, environment, ian)
     deliver()
-    operations.identify(incident, by=ian)
+    lifecycle.identify(incident, by=ian)
     questions.void_request(approval_request, by=ian, reason="not needed")
     deliver()
     root_message, request_message = list_messages(provider_simulators)

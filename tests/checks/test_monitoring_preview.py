@@ -3,7 +3,7 @@
 import pytest
 
 from apps.checks import monitoring_preview
-from apps.deployments.models.monitoring import Monitoring, MonitoringChange
+from apps.deployments.models import Monitoring, MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.health.probes.http import ProbeResult
 from apps.health.probes.probing import PathResult

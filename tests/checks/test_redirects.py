@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from apps.checks.url_checks import run_check
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.probes import redirects, served_version
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.network import egress_policy, transport

@@ -6,8 +6,7 @@ import pytest
 from django.utils import timezone
 
 from apps.checks import probe, probe_interval
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.status import get_health

@@ -4,7 +4,7 @@ import pytest
 from cryptography.fernet import Fernet
 
 from apps.checks.url_checks import run_check
-from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models import MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.health.probes import served_version
 from apps.health.probes.probing import probe_paths

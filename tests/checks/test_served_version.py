@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.probes.served_version import fetch_version
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.tracking.serving import check_serving

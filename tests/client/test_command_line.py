@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from apps.deployments.models.services import Deployment
-from apps.deployments.services import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Deployment
+from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line, terminal, watching
 from rollback_portal.instance.data_dir import ROOT
 from tests.client.support.command_line import RunCli, run_cli
@@ -79,9 +79,7 @@ def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli:
         code, stdout, _ = run_cli(scenario.rae, *register)
         assert code == command_line.EXIT_OK
         assert stdout.startswith("Registered v2.32.0 as dpl_9.\n")
-    lifecycle.start_freeze(
-        scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait"
-    )
+    start_freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait")
     code, stdout, _ = run_cli(scenario.rae, "gate", "v2.32.0")
     assert (code, stdout.splitlines()[0]) == (
         command_line.EXIT_NEGATIVE,

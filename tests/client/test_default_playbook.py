@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import PLAYBOOKS_DIR
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line, terminal
 from rollback_portal.client.api_client import PortalClient

@@ -1,8 +1,7 @@
 """`propose` without a target, when the previous release is not known good."""
 
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import Deployment, LivePeriod
+from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line, rollbacks
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario

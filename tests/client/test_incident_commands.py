@@ -6,7 +6,7 @@ import json
 from datetime import datetime, timedelta
 from typing import Any
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from rollback_portal.client.command_line import EXIT_OK, EXIT_REJECTED, EXIT_USAGE
 from rollback_portal.client.terminal import parse_time
 from tests.client.support.command_line import RunCli, run_cli

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM

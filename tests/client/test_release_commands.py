@@ -6,7 +6,7 @@ from urllib.error import URLError
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from rollback_portal.client import verification
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import InProcessOpener, run_cli

@@ -9,8 +9,9 @@ from django.utils import timezone
 
 from apps.chat import live_messages
 from apps.communications.incidents.routes import create_route
-from apps.incidents.lifecycle import merging, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.paging.pagerduty_incidents import link_external_incident
 from apps.status_pages.models import StatusPage, Update
@@ -76,7 +77,7 @@ def test_resolution_is_announced_only_when_the_survivor_ends(
     page = build_page()
     assert ([entry.incident for entry in page.ongoing], page.past) == ([incident], [])
 
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     deliver()
     assert list_external_states() == ["resolved"] * 3
     assert list_emails(provider_simulators)[-1]["subject"].startswith("Resolved")
@@ -89,7 +90,7 @@ def test_public_entry_continues_without_disclosing_the_survivor(client, organisa
     assert (entry.title, [public_entry.key for public_entry in entry.entries]) == (duplicate.title, [update.pk])
     assert f'id="incident-{duplicate.pk}"' in client.get("/status/motion/").content.decode()
     assert client.get("/status/motion/subscribe/", {"incident": duplicate.pk}).status_code == 200
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     consume_events()
     assert Update.objects.get(phase="resolved").audience == "public"
 
@@ -136,6 +137,6 @@ def test_backdated_resolution_is_announced(environment, ian):
     started_at = timezone.now() - timedelta(days=2)
     incident = IncidentFactory(environment=environment, started_at=started_at)
     post_update(incident, by=ian, audience="public", text="Payments fail.")
-    operations.resolve(incident, by=ian, resolved_at=started_at + timedelta(hours=1))
+    lifecycle.resolve(incident, by=ian, resolved_at=started_at + timedelta(hours=1))
     consume_events()
     assert incident.updates.filter(phase="resolved").count() == 1

@@ -14,10 +14,10 @@ from apps.communications.channels import get_channel_inventory
 from apps.communications.direct_messages import send_update_reminders
 from apps.communications.incidents.routes import create_route, retire_route
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.incidents import lifecycle
 from apps.incidents.impact.affected import mark_affected
-from apps.incidents.lifecycle import operations
 from apps.incidents.lifecycle.terms import set_clients
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
 from apps.status_pages.models import Route, Update
@@ -136,7 +136,7 @@ def test_deferred_route_gets_latest_update_once_identified(incident, ian, amy, e
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     post_update(incident, by=ian, audience="stakeholder", text="We know more.")
     assert list_notice_texts(clients) == []
-    operations.identify(incident, by=ian)
+    lifecycle.identify(incident, by=ian)
     assert len(list_notice_texts(clients)) == 1
     assert "We know more." in list_notice_texts(clients)[0]
 
@@ -144,7 +144,7 @@ def test_deferred_route_gets_latest_update_once_identified(incident, ian, amy, e
 @pytest.mark.django_db(transaction=True)
 def test_resolution_is_sent_to_previously_notified_routes(incident, ian, agencies):
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert "This incident has been resolved" in list_notice_texts(agencies)[-1]
     assert incident.updates.filter(phase="resolved").count() == 1
     consume_events()
@@ -154,7 +154,7 @@ def test_resolution_is_sent_to_previously_notified_routes(incident, ian, agencie
 @pytest.mark.django_db(transaction=True)
 def test_unannounced_incident_sends_no_resolution(incident, ian, agencies):
     post_update(incident, by=ian, audience="internal", text="Only us")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert incident.updates.count() == 1
     assert list_notice_texts(agencies) == []
 
@@ -171,13 +171,13 @@ def test_resolution_does_not_duplicate_checklist_with_legacy_title(incident, ian
     """Earlier versions stored the "External follow-ups" checklist as "What those outside are owed"."""
     create_checklist(incident, None, existing_title, [{"text": "Send an incident summary."}], by=SYSTEM)
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert post_resolution(incident) == 1
     assert set(incident.checklists.values_list("title", flat=True)) == expected_titles
 
 
 def test_false_or_incomplete_public_update_is_rejected(incident, ian):
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     with pytest.raises(InvalidInputError, match="still in progress"):
         post_update(incident, by=ian, audience="public", text="The issue is resolved.")
     with pytest.raises(InvalidInputError, match=r"Fill in these placeholders: incident\.summary"):

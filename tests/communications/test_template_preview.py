@@ -6,13 +6,13 @@ import pytest
 
 from apps.communications.incidents.routes import create_route
 from apps.communications.template_preview import TemplateRenderer
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle
 from apps.playbooks.definition.guidance import Message
 from apps.playbooks.definition.placeholders import PLACEHOLDER_DESCRIPTIONS
 from apps.playbooks.definition.vocabulary import Audience
 from apps.playbooks.editor.message_preview import SAMPLE_VALUES
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import revisions
 from apps.status_pages.updates.fact_check import find_placeholders
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.consumers import consume_events
@@ -42,7 +42,7 @@ def amy(environment):
 
 @pytest.fixture
 def draft(amy):
-    return revisions.create_draft(amy.organisation, by=amy, content=CONTENT)
+    return lifecycle.create_draft(amy.organisation, by=amy, content=CONTENT)
 
 
 def preview(organisation, text, audience="internal", **fields):

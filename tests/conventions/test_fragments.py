@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.timeline.live import stream
+from apps.timeline.live.topics import RENDERERS
 from tests.conventions.support.fragments import list_violations
 from tests.rollbacks.conftest import scenario
 
@@ -16,8 +16,8 @@ def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: A
     keys = {"now": scenario.organisation.pk, "rollback": scenario.propose().pk}
     keys["stakeholder-home"] = scenario.organisation.pk
     keys["service"] = scenario.environment.service_id
-    assert {"incident", *keys} <= set(stream.RENDERERS)
-    for name, renderer in stream.RENDERERS.items():
+    assert {"incident", *keys} <= set(RENDERERS)
+    for name, renderer in RENDERERS.items():
         if renderer.render and name != "rollback-group":  # checked in tests/rollbacks/groups/test_group_pages.py
             audience = "||" if name == "service" else "inside"  # both mean unrestricted, internal visibility
             assert list_violations(renderer.render(str(keys.get(name, scenario.incident.pk)), audience)) == [], name

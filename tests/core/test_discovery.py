@@ -30,7 +30,7 @@ def test_token_command_imports_only_what_it_uses():
 
 def test_first_use_of_a_guard_loads_every_app_but_no_task_or_page():
     output = run_in_new_process(
-        "from apps.incidents import merging\n"
+        "from apps.incidents.lifecycle import merging\n"
         "print(*(f'blocker:{blocker.__module__}' for blocker in merging._blockers), *sys.modules)"
     )
 

@@ -17,6 +17,7 @@ from apps.incidents.follow_ups import next_step
 from apps.providers.connections import changes
 from apps.releases.tracking import release_changes
 from apps.timeline.live import stream
+from apps.timeline.live.hub import StreamCredential
 
 ROW = MagicMock()
 
@@ -65,6 +66,6 @@ def test_list_of_guards_raises_if_none_is_registered() -> None:
 
 def test_stream_rejects_credential_without_validator() -> None:
     response = HttpResponse()
-    response.stream_credential = stream.StreamCredential()
+    response.stream_credential = StreamCredential()
     with pytest.raises(ImproperlyConfigured):
         stream.bind_credential(response, "unknown", "key")

@@ -3,7 +3,7 @@
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import record_probe_round

@@ -6,11 +6,11 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
 from apps.paging.models import Page, PageLevel
 from apps.releases.marking import mark_unfit
 from apps.timeline.audit_log import SYSTEM

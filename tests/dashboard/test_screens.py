@@ -7,7 +7,7 @@ import pytest
 from django.db import connections
 from playwright.sync_api import expect
 
-from apps.deployments.models.services import Deployment, Environment, Release, Service
+from apps.deployments.models import Deployment, Environment, Release, Service
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import ServiceFactory

@@ -14,10 +14,10 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import vote_on_request
 from apps.databases import reading
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM

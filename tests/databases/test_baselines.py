@@ -6,7 +6,7 @@ from django.db import transaction
 from apps.databases import baselines, reading
 from apps.databases.evidence import Gap
 from apps.databases.models import SchemaBaseline
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.merging import merge_deployments

@@ -10,7 +10,7 @@ from apps.databases import reading, schedule
 from apps.databases.evidence import Gap, list_databases
 from apps.databases.models import SchemaSource
 from apps.databases.observed_changes import list_observed_changes
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.readiness import checking
 from apps.readiness.checks import schema

@@ -2,9 +2,9 @@
 
 from apps.databases import exemptions, reading
 from apps.databases.models import ExemptionKind
+from apps.rollbacks import proposals
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import proposing
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, approve_pending_change
@@ -21,7 +21,7 @@ def propose(scenario):
 
 
 def plan_again(scenario, rollback):
-    _, draft = proposing.prepare_replan(rollback, by=scenario.rae)
+    _, draft = proposals.prepare_replan(rollback, by=scenario.rae)
     return draft
 
 

@@ -13,16 +13,15 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.schedule import get_due_sources
-from apps.deployments.models.services import Environment
-from apps.rollbacks import lifecycle
+from apps.deployments.models import Environment
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import data_loss
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.planning import builder, repair_step
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -48,7 +47,7 @@ def cto(scenario, monkeypatch):
 
 def prepare(scenario, playbook=NO_APPROVAL_PLAYBOOK, **options):
     revision = scenario.publish(playbook)
-    return proposing.prepare(
+    return proposals.prepare(
         scenario.incident,
         by=scenario.rae,
         revision=revision,
@@ -82,14 +81,14 @@ def post_proposal(scenario, person, **fields):
 def test_approved_step_lets_the_old_code_insert(scenario, release_with, postgres, cto, run_cli):
     release_with(REQUIRE_CURRENCY, role="database")
     replaced = Environment.objects.get(pk=scenario.environment.pk).live
-    rollback = proposing.propose(*prepare(scenario))
+    rollback = proposals.propose(*prepare(scenario))
     plan = load_plan(rollback)
     assert [step["action"] for step in plan["steps"]] == ["run_verified_script", "rollback"]
     assert plan["steps"][0]["parameters"]["script"] == SQL
     assert (plan["schema"]["met"], plan["schema"]["repair"]["step"], plan["risks"]) == (True, 1, [EFFECT])
     assert plan["losses"] == []
     assert rollback.title == "Roll back portal production to v2.31.0"
-    assert proposing.prepare_replan(rollback, by=scenario.rae).draft.steps == plan["steps"]
+    assert proposals.prepare_replan(rollback, by=scenario.rae).draft.steps == plan["steps"]
     with pytest.raises(psycopg.errors.NotNullViolation):
         postgres.migrate(OLD_INSERT)
 
@@ -110,7 +109,7 @@ def test_approved_step_lets_the_old_code_insert(scenario, release_with, postgres
 def test_held_lock_stops_the_run_before_the_switch(scenario, release_with, postgres, cto, monkeypatch):
     monkeypatch.setattr(repair_step, "LOCK_TIMEOUT_SECONDS", 0.01)
     release_with(REQUIRE_CURRENCY, role="database")
-    rollback = approve(proposing.propose(*prepare(scenario)), cto)
+    rollback = approve(proposals.propose(*prepare(scenario)), cto)
     with databases.connect_to(DATABASE_NAME) as session, session.transaction():
         session.execute("SELECT FROM orders")
         scenario.run(rollback)
@@ -134,7 +133,7 @@ def test_remaining_change_must_still_be_accepted(scenario, release_with):
 
 def test_accepted_schema_risk_is_not_reported_as_lost_data(scenario, release_with):
     release_with(DROP_NOTE, role="database")
-    rollback = proposing.propose(*prepare(scenario, ONLY_HOSTING, repair_schema=False))
+    rollback = proposals.propose(*prepare(scenario, ONLY_HOSTING, repair_schema=False))
     assert rollback.approval_request.losses
     approve(rollback, scenario.ava)
     approve(rollback, scenario.cleo)
@@ -152,7 +151,7 @@ def test_approvers_of_the_repair_are_predicted_when_planning_times_out(scenario,
 
 def test_plan_without_the_step_says_that_it_runs_no_sql(scenario, release_with):
     release_with(REQUIRE_CURRENCY, role="database")
-    rollback = proposing.propose(*prepare(scenario, repair_schema=False))
+    rollback = proposals.propose(*prepare(scenario, repair_schema=False))
     assert "data-repair-omitted" in sign_in(scenario.rae).get(rollback.get_absolute_url()).content.decode()
 
 

@@ -9,18 +9,18 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import Rule
-from apps.approvals.requests.lifecycle import list_awaiting_vote
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.approvals.rules.overlaps import find_overlaps
 from apps.communications.releases.failed_verifications import build_notice_filter
 from apps.demo import scenarios, seed
 from apps.demo.history import data
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.models import Alert
 from apps.drills import reminders
 from apps.drills.models import Drill
 from apps.drills.pickers import get_drill_environments
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
@@ -30,8 +30,7 @@ from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.registration import poll_and_register
 from apps.rollbacks.groups import proposals
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.consumers import consume_events

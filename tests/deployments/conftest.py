@@ -6,7 +6,7 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

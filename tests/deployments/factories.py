@@ -9,7 +9,7 @@ import factory
 from django.utils import timezone
 from factory.django import DjangoModelFactory
 
-from apps.deployments.models.services import Deployment, Environment, Service
+from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.services import lifecycle
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM

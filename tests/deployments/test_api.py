@@ -6,7 +6,7 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Deployment, Environment, Freeze, Service
+from apps.deployments.models import Deployment, Environment, Freeze, Service
 from tests.accounts.factories import TokenFactory
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

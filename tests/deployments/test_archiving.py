@@ -13,12 +13,13 @@ from apps.accounts.models import Person
 from apps.checks.probe import claim_due_environments
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.widgets import PickerWidget
-from apps.deployments.models.services import Environment
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Environment
 from apps.deployments.production.account_usage import reaches_production
 from apps.deployments.services import archiving, lifecycle
 from apps.deployments.services.archive_guard import ArchivedError
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.releases.overview import get_production_environments
 from apps.releases.tracking import poll_schedule
 from apps.status_pages.status_page import public_page
@@ -116,7 +117,7 @@ def test_form_keeps_an_archived_scope_selected(production: Environment, ada: Per
 def test_archiving_keeps_freezes_and_production_accounts(production: Environment, ada: Person) -> None:
     connections = {"hosting": ConnectionFactory(organisation=production.organisation)}
     lifecycle.change_environment(production, by=ada, connections=connections)
-    lifecycle.start_freeze(
+    start_freeze(
         production.organisation, by=SYSTEM, stops="rollbacks", scope="environment", environment=production, reason="Why"
     )
 

@@ -7,7 +7,7 @@ from django.core.management import CommandError, call_command
 
 from apps.accounts.models import Person
 from apps.approvals.models import Vote
-from apps.deployments.models.services import Environment, Freeze, FreezeSwitch
+from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 

@@ -5,16 +5,16 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import verdicts
 from apps.detection.detections import record_detection
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.releases.marking import mark_good
 from apps.releases.overview import summarize_environments
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default_target

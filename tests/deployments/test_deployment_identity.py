@@ -9,7 +9,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import check_availability
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT, export_deployments
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview

@@ -10,7 +10,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import lifecycle
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.registration import register_deployment

@@ -5,7 +5,7 @@ from itertools import islice, pairwise
 
 import pytest
 
-from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule
+from apps.deployments.models import REPEAT_INTERVALS, Occurrence, Schedule
 
 
 def utc(text):

@@ -9,10 +9,12 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.handlers import get_facts
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models.services import Environment, Freeze, FreezeSwitch
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.freezes.lifting import request_lift
+from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -22,9 +24,7 @@ from tests.errors import raises_code
 
 def create_freeze(person: Person, scope: str = "organisation", stops: str = "rollbacks", **target: object) -> Freeze:
     """Create a freeze as `person`. `stops` is the blocked action; `target` is the service or environment in scope."""
-    return lifecycle.start_freeze(
-        person.organisation, by=person, stops=stops, scope=scope, reason="Look first", **target
-    )
+    return start_freeze(person.organisation, by=person, stops=stops, scope=scope, reason="Look first", **target)
 
 
 def is_frozen(environment: Environment) -> bool:
@@ -97,7 +97,7 @@ def test_invalid_freeze_reports_field(ivo: Person, fields: dict[str, str], field
     fields = {"stops": "rollbacks", "scope": "organisation", "reason": "Look first", **fields}
 
     with pytest.raises(InvalidInputError) as exc_info:
-        lifecycle.start_freeze(ivo.organisation, by=ivo, **fields)
+        start_freeze(ivo.organisation, by=ivo, **fields)
 
     assert exc_info.value.extra["field"] == field
 
@@ -105,7 +105,7 @@ def test_invalid_freeze_reports_field(ivo: Person, fields: dict[str, str], field
 def test_second_person_approves_lifting_freeze(production: Environment, ivo: Person, ada: Person) -> None:
     freeze = create_freeze(ivo, "environment", environment=production)
 
-    approval_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked")
+    approval_request = request_lift(freeze, by=ivo, reason="Looked")
 
     assert is_frozen(production)
     with pytest.raises(ForbiddenError, match="You cannot approve your own request"):
@@ -123,7 +123,7 @@ def test_lifting_narrow_freeze_keeps_wider_freeze_active(production: Environment
     narrow = create_freeze(ivo, "environment", environment=production)
     create_freeze(ivo, "organisation")
 
-    approve(lifecycle.request_lift(narrow, by=ivo, reason="Looked"), ada)
+    approve(request_lift(narrow, by=ivo, reason="Looked"), ada)
 
     assert is_frozen(production)
 
@@ -132,21 +132,21 @@ def test_lift_request_is_rejected_if_pending_or_already_lifted(
     production: Environment, ivo: Person, ada: Person
 ) -> None:
     freeze = create_freeze(ivo)
-    approval_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked")
+    approval_request = request_lift(freeze, by=ivo, reason="Looked")
 
     with raises_code("already_asked"):
-        lifecycle.request_lift(freeze, by=ada, reason="Looked")
+        request_lift(freeze, by=ada, reason="Looked")
     approve(approval_request, ada)
     with raises_code("already_lifted"):
-        lifecycle.request_lift(freeze, by=ivo, reason="Looked")
+        request_lift(freeze, by=ivo, reason="Looked")
 
 
 def test_lifting_can_be_requested_again_after_rejection(production: Environment, ivo: Person, ada: Person) -> None:
     freeze = create_freeze(ivo)
-    approval_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked")
+    approval_request = request_lift(freeze, by=ivo, reason="Looked")
     questions.cast_vote(approval_request, Ballot("reject", approval_request.content_hash), by=ada)
 
-    second_request = lifecycle.request_lift(freeze, by=ivo, reason="Looked again")
+    second_request = request_lift(freeze, by=ivo, reason="Looked again")
 
     assert second_request.pk != approval_request.pk
     assert is_frozen(production)
@@ -156,7 +156,7 @@ def test_lift_request_requires_another_approver(production: Environment, ivo: Pe
     freeze = create_freeze(ivo)
 
     with raises_code("nobody_else"):
-        lifecycle.request_lift(freeze, by=ivo, reason="Looked")
+        request_lift(freeze, by=ivo, reason="Looked")
 
 
 def test_new_environment_inherits_active_freezes(production: Environment, ivo: Person) -> None:
@@ -185,7 +185,7 @@ def test_global_freeze_applies_to_all_organisations_until_lifted(production: Env
     assert is_frozen(production)
     assert is_frozen(foreign_environment)
     assert is_frozen(later_organisation_environment)
-    approve(lifecycle.request_lift(freeze, by=operator, reason="Looked"), approver)
+    approve(request_lift(freeze, by=operator, reason="Looked"), approver)
     assert not is_frozen(production)
     assert not is_frozen(foreign_environment)
     assert not is_frozen(later_organisation_environment)
@@ -198,11 +198,9 @@ def test_non_operator_lifts_global_freeze_only_for_own_organisation(
     foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
     freezes.freeze_all(ivo.organisation, by=SYSTEM, stops="rollbacks", reason="Restored")
 
-    approval_request = lifecycle.request_lift(
-        Freeze.objects.get(organisation=ivo.organisation), by=ivo, reason="Looked"
-    )
+    approval_request = request_lift(Freeze.objects.get(organisation=ivo.organisation), by=ivo, reason="Looked")
     assert approval_request.title == "Lift the freeze on rollbacks for all services"
-    assert "Other organisations stay frozen" in str(questions.get_facts(approval_request))
+    assert "Other organisations stay frozen" in str(get_facts(approval_request))
     approve(approval_request, ada)
 
     assert not is_frozen(production)

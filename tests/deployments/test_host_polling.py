@@ -12,7 +12,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host, host_polling, live_sync
 from apps.releases.tracking.live_status import get_live_status
 from rollback_portal.sdk.capabilities.hosting import LiveRelease

@@ -7,7 +7,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments.models.services import Environment, Pin
+from apps.deployments.models import Environment, Pin
 from apps.deployments.services import lifecycle
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.live_release import record_went_live

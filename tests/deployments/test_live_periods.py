@@ -6,8 +6,7 @@ from importlib import import_module
 from django.db import connection
 from django.utils import timezone
 
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.live_sources import SOURCE_HOST
+from apps.deployments.models import SOURCE_HOST, LivePeriod
 from apps.releases.tracking.live_release import set_live
 from tests.deployments.factories import DeploymentFactory
 

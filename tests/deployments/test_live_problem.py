@@ -10,11 +10,10 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.live_sources import SOURCE_RUN
-from apps.deployments.models.services import Environment
+from apps.deployments.models import SOURCE_RUN, Environment
 from apps.health.status import get_health
 from apps.incidents.impact.environment_status import get_overall_health
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.registry import get_provider
 from apps.releases.api.schemas import LiveRelease
 from apps.releases.targets import hosted_releases

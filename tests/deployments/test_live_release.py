@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import list_targets
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling

@@ -9,10 +9,10 @@ from django.apps import apps
 from django.db import DatabaseError, connection, transaction
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment, LivePeriod, Release
+from apps.deployments.models import Deployment, Environment, LivePeriod, Release
+from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.releases.identity.linking import link_pending_deployments
 from apps.releases.marking import mark_good
 from apps.releases.targets.eligibility import get_eligibility

@@ -5,8 +5,7 @@ from cryptography.fernet import Fernet
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.deployments.models.monitoring_headers import MonitoringHeaders
+from apps.deployments.models import MonitoringChange, MonitoringHeaders
 from apps.deployments.services import lifecycle
 from apps.deployments.services.monitoring_settings import clean_paths, load_headers
 from apps.health.samples.source_changes import get_error_threshold_at

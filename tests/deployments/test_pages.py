@@ -8,8 +8,8 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Pin, Service
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
@@ -214,7 +214,7 @@ def test_other_tenants_and_stakeholders_cannot_make_changes(
 
 
 def test_stakeholder_sees_freeze_but_not_reason(production: Environment, ivo: Person, sam: Person) -> None:
-    lifecycle.start_freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The token leak")
+    start_freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The token leak")
 
     assert "The token leak" in get_text(make_browser(ivo).get("/services/portal/"))
     page = get_text(make_browser(sam).get("/services/portal/"))

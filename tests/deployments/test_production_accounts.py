@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.production.account_usage import get_roles_reaching_production
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection

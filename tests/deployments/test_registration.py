@@ -8,7 +8,7 @@ import time_machine
 from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Deployment, Environment, LivePeriod
+from apps.deployments.models import Deployment, Environment, LivePeriod
 from apps.releases.targets import identifiers
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import registration

@@ -11,10 +11,10 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import require_acceptance
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment, Service
-from apps.deployments.services import lifecycle
+from apps.deployments.models import Environment, Service
+from apps.deployments.services.description import change_service
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.library import get_definition
-from apps.playbooks.lifecycle import revisions as playbooks
 from apps.releases.tracking import deployment_import
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -132,7 +132,7 @@ def test_rename_neither_escapes_nor_captures_a_playbook(production: Environment,
         playbooks.publish(draft, by=SYSTEM, comment="For the test")
 
     assert send(admin, "patch", "/services/portal", slug="sandbox").json()["code"] == "in_use"
-    service = lifecycle.change_service(production.service, by=SYSTEM, slug="shop")
+    service = change_service(production.service, by=SYSTEM, slug="shop")
     assert [get_definition(draft).fits.includes_service(service.known_slugs) for draft in drafts] == [True, False]
 
 

@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments.models.scheduling import Reservation
+from apps.deployments.models import Reservation
 from apps.deployments.scheduling import reservations
 from apps.deployments.scheduling.windows import cancel_window, find_window, list_windows, plan_window
 from apps.deployments.services import lifecycle

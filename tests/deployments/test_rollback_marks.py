@@ -9,7 +9,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.gate.redeployment import get_pin_block_reason
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_release import get_active_pin, record_went_live

@@ -16,9 +16,9 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.clock import database_now, frozen_at
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.freezes import lifting
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.services import Freeze
-from apps.deployments.services import archiving, lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Freeze, ScheduleInput
+from apps.deployments.services import archiving
 from apps.drills import calendar_feed
 from apps.readiness.deploy_gate import check_no_freeze
 from tests.accounts.factories import PersonFactory, RoleFactory
@@ -48,7 +48,7 @@ def schedule_freeze(person, starts_in=-HOUR, repeat="weekly", scope="organisatio
     """Schedule a three-hour freeze, which by default is in effect."""
     start = database_now() + starts_in
     schedule = ScheduleInput(start, start + 3 * HOUR, "UTC", repeat)
-    return lifecycle.start_freeze(
+    return start_freeze(
         person.organisation,
         by=person,
         stops="deployments",

@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents.causes.suspects import list_suspects
 from apps.releases import overview
 from apps.releases.targets.candidates import resolve_target

@@ -9,8 +9,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.live_sources import SOURCE_HOST
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from apps.incidents.causes.suspects import get_go_live, list_suspects
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
 from apps.releases.targets.probe import probe_due_environments, probe_targets

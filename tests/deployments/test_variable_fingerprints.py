@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.probe import probe_due_environments
 from apps.releases.tracking import host, variable_fingerprints
 from apps.releases.tracking.variable_fingerprints import sync_variables

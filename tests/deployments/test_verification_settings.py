@@ -3,7 +3,7 @@
 import pytest
 from django.urls import reverse
 
-from apps.deployments.models.verification import QUEUED_REASON
+from apps.deployments.models import QUEUED_REASON
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
 

@@ -8,7 +8,7 @@ import pytest
 
 from apps.detection import watches
 from apps.detection.models import Watch
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
@@ -21,7 +21,7 @@ WATCHED_PLAYBOOK = ONLY_HOSTING.replace("steps:", f"{REPORTS_TRIGGER}steps:")
 @pytest.fixture
 def calm_scenario(scenario: Any) -> Any:
     """The rollback scenario with no open incident."""
-    operations.resolve(scenario.incident, by=SYSTEM)
+    lifecycle.resolve(scenario.incident, by=SYSTEM)
     return scenario
 
 

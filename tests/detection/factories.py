@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import Alert
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from tests.providers.factories import ConnectionFactory
 
 

@@ -12,14 +12,15 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.deployments.services import archiving
 from apps.detection import alert_incidents, alert_rules, alert_storage, alerts
 from apps.detection.models import Alert
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.environment_status import describe_firing_alerts
-from apps.incidents.lifecycle import merging, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident
 from apps.incidents.timeline.event_visibility import filter_events
 from apps.portal.database import retention
 from apps.providers.models import Connection
@@ -85,7 +86,7 @@ def test_changed_alert_raises_severity_and_visibility_once(environment: Any, com
     incident, alert = Incident.objects.get(), Alert.objects.in_state("changed").get()
     assert (incident.severity, incident.externally_visible, alert.labels["transition"]) == ("P0", True, "triggered")
     assert incident.events.filter(kind="alert.changed").count() == 1
-    operations.change_severity(incident, by=commander, severity="P2")
+    lifecycle.change_severity(incident, by=commander, severity="P2")
     send_datadog(datadog, "Re-Triggered", timezone.now())
     assert Incident.objects.get().severity == "P2", "a repeat does not undo the commander's decision"
 
@@ -178,9 +179,9 @@ def test_repeat_declares_a_new_incident_if_the_old_one_cannot_reopen(
         assert Incident.objects.count() == 1, "the alert follows its open incident"
     elif change != "closed":
         scope.add_environments(incident, [other], by=commander)
-    operations.resolve(incident, by=commander, anyway=True)
+    lifecycle.resolve(incident, by=commander, anyway=True)
     if change == "closed":
-        operations.close(incident, by=commander, reason="Done")
+        lifecycle.close(incident, by=commander, reason="Done")
     elif change != "moved":
         archiving.archive_environment(other, by=SYSTEM)
     notify(source, "Errors")
@@ -198,7 +199,7 @@ def test_repeat_reopens_the_survivor_of_a_merge(environment: Any, source: Connec
     duplicate = Incident.objects.get()
     survivor = IncidentFactory(environment=EnvironmentFactory(service=environment.service, name="europe"))
     merging.merge(duplicate, survivor, by=commander)
-    operations.resolve(survivor, by=commander, anyway=True)
+    lifecycle.resolve(survivor, by=commander, anyway=True)
     notify(source, "Errors")
     assert Incident.objects.active().get() == survivor
 
@@ -208,7 +209,7 @@ def test_only_a_newer_event_reopens_an_incident(environment: Any, commander: Any
     source = connect(environment, slug.partition(" ")[0])
     create_rule(environment, source)
     receive_alert(source, slug, fires=True, minutes_ago=10)
-    operations.resolve(Incident.objects.get(), by=commander, anyway=True)
+    lifecycle.resolve(Incident.objects.get(), by=commander, anyway=True)
     receive_alert(source, slug, fires=True, minutes_ago=5)
     assert not Incident.objects.active().exists()
     receive_alert(source, slug, fires=True, minutes_ago=-1)
@@ -219,7 +220,7 @@ def test_redelivered_event_changes_nothing(environment: Any, commander: Any) -> 
     datadog = connect(environment, "datadog")
     create_rule(environment, datadog)
     send_datadog(datadog, "Triggered", STARTED_AT)
-    operations.resolve(Incident.objects.get(), by=commander, anyway=True)
+    lifecycle.resolve(Incident.objects.get(), by=commander, anyway=True)
     event_count = Event.objects.count()
     send_datadog(datadog, "Triggered", STARTED_AT)
     assert Event.objects.count() == event_count
@@ -309,7 +310,7 @@ def test_datadog_monitor_declares_once_it_has_data_again(environment: Any) -> No
 def test_removed_connection_does_not_block_resolving(environment: Any, commander: Any) -> None:
     alert = create_firing_alert(IncidentFactory(environment=environment))
     Connection.objects.filter(pk=alert.connection_id).update(removed_at=timezone.now())
-    assert operations.resolve(Incident.objects.get(), by=commander).resolved_at
+    assert lifecycle.resolve(Incident.objects.get(), by=commander).resolved_at
 
 
 def test_retention(source: Connection, commander: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -321,7 +322,7 @@ def test_retention(source: Connection, commander: Any, monkeypatch: pytest.Monke
     Alert.objects.update(last_received_at=long_ago)
     retention.delete_expired()
     assert Alert.objects.count() == 3, "an open incident keeps its alerts"
-    operations.resolve(Incident.objects.get(), by=commander, anyway=True)
+    lifecycle.resolve(Incident.objects.get(), by=commander, anyway=True)
     Incident.objects.update(started_at=long_ago, resolved_at=long_ago)
     retention.delete_expired()
     assert str(Alert.objects.get().pk) == Event.objects.get(kind="alert.told").subject_id

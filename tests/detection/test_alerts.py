@@ -10,8 +10,8 @@ from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import archiving
 from apps.detection import alert_rules
 from apps.detection.models import Alert, IncidentDetection
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
@@ -146,7 +146,7 @@ def test_more_severe_alert_escalates_incident_and_alert_after_resolution_opens_n
     post_alert(source, "f2", team="payments")
     incident = Incident.objects.get()
     assert (incident.severity, IncidentDetection.objects.get().severity) == ("P0", "P0")
-    operations.resolve(incident, by=ida, anyway=True)
+    lifecycle.resolve(incident, by=ida, anyway=True)
     receive_alert(source, "alertmanager", fires=True, minutes_ago=0)
     assert Incident.objects.count() == 2
 

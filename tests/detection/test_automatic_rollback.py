@@ -9,20 +9,20 @@ import pytest
 
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.core.clock import database_now
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection import alert_rules, events, verdicts, watches
 from apps.detection.detections import record_detection
 from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.trigger import get_trigger_key
 from apps.health.models import ProbeRound
 from apps.health.status import get_health
+from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.paging import alert_paging
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

@@ -11,8 +11,8 @@ from django.db import DatabaseError, transaction
 from django.test import Client
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import lifecycle as deployments
@@ -20,13 +20,12 @@ from apps.detection import conflict_of_interest, pre_approvals, user_reports, wa
 from apps.detection.models import Watch
 from apps.detection.trigger import TriggerState
 from apps.people.access import tokens
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.lifecycle import revisions as playbooks
 from apps.providers.connections import credentials
 from apps.providers.connections import lifecycle as connections
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
@@ -60,7 +59,7 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
     path, body = f"/api/v1/rollbacks/{rollback.pk}/approvals", {"decision": "approve", "plan_hash": rollback.plan_hash}
     response = make_api_client(calm_scenario.ava).post(path, body, content_type="application/json")
     assert (response.status_code, response.json()["detail"]) == (403, reason)
-    assert questions.list_awaiting_vote(calm_scenario.ava) == []
+    assert list_awaiting_vote(calm_scenario.ava) == []
     # The database enforces the same rule.
     with pytest.raises(DatabaseError, match="a user who was not involved"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted")
@@ -84,7 +83,7 @@ def test_reporter_can_approve_after_another_person_replans(calm_scenario: Any) -
         severity="P1",
     )
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
-    approve(proposing.replan(rollback, *proposing.prepare_replan(rollback, by=calm_scenario.rae)), calm_scenario.ava)
+    approve(proposals.replan(rollback, *proposals.prepare_replan(rollback, by=calm_scenario.rae)), calm_scenario.ava)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
 

@@ -9,13 +9,14 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.alerts import ingest_alerts
 from apps.detection.detections import record_detection
 from apps.detection.models import Alert, IncidentDetection
+from apps.incidents import lifecycle
 from apps.incidents.impact import impact_history, scope
-from apps.incidents.lifecycle import corrections, merging, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import corrections, merging
+from apps.incidents.models import Incident
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.alerts import Alert as AlertEvent
@@ -86,7 +87,7 @@ def test_storm_stays_one_incident_but_a_later_problem_gets_its_own(source):
 
 
 def test_alert_joins_a_rollback_in_progress(environment, source):
-    incident = operations.start_recovery(IncidentFactory(environment=environment))
+    incident = lifecycle.start_recovery(IncidentFactory(environment=environment))
     advance_time(9 * HOUR)
     notify(source, "Restarting", since=timezone.now())
     assert Alert.objects.get().incident == incident
@@ -176,12 +177,12 @@ def test_hidden_incidents_and_environments_are_not_disclosed(environment, api_cl
 )
 def test_survivor_takes_the_progress_of_its_duplicate(environment, commander, case, state):
     survivor, duplicate = IncidentFactory.create_batch(2, environment=environment)
-    operations.start_monitoring(operations.start_recovery(duplicate))
+    lifecycle.start_monitoring(lifecycle.start_recovery(duplicate))
     if case == "resolved":
-        operations.resolve(duplicate, by=commander)
+        lifecycle.resolve(duplicate, by=commander)
     elif case == "reopened":
-        operations.resolve(survivor, by=commander)
-        operations.reopen(survivor, by=commander, reason="It fails again")
+        lifecycle.resolve(survivor, by=commander)
+        lifecycle.reopen(survivor, by=commander, reason="It fails again")
     elif case == "wider":
         billing = create_production_environment(environment.organisation, slug="billing")
         scope.add_environments(survivor, [billing], by=commander)
@@ -238,7 +239,7 @@ def test_returning_alert_does_not_end_an_outage_that_responders_reported(environ
     if change == "published":
         corrections.correct(incident, by=commander, externally_visible=True)
     elif change == "raised":
-        operations.change_severity(incident, by=commander, severity="P0")
+        lifecycle.change_severity(incident, by=commander, severity="P0")
     elif change == "merged":
         merging.merge(IncidentFactory(environment=environment), incident, by=commander)
     send_event(source, fires=False)

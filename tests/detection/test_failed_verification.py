@@ -10,13 +10,13 @@ from django.utils import timezone
 from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
 from apps.detection import one_click_rollback, pre_approvals, trigger_response, watch_polling, watches
 from apps.detection.models import Watch
 from apps.detection.trigger import get_trigger_key
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.notifications import personal_messages
 from apps.notifications.models import Notification
 from apps.people.on_call import rotations
@@ -24,7 +24,7 @@ from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
@@ -57,7 +57,7 @@ def register_playbook(scenario):
 
 
 def freeze(scenario):
-    freezes.freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
+    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
 
 
 def test_author_registrant_and_effective_on_call_are_notified_once(environment):

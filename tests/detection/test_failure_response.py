@@ -9,18 +9,18 @@ from django.utils import timezone
 from django.utils.html import escape
 
 from apps.accounts.models import Role
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
 from apps.detection import conflict_of_interest, events, one_click_rollback
 from apps.health.models import ProbeRound
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.connections import lifecycle as connections
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.merging import merge_deployments
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.deployments.conftest import make_api_client

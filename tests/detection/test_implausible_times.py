@@ -12,10 +12,9 @@ from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.local_times import LocalDateTimeField
-from apps.deployments.models.scheduling import ReleaseWindow
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment, ReleaseWindow
 from apps.detection.models import Alert
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.people.on_call import rotations
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event

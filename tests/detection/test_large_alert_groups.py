@@ -12,8 +12,8 @@ from django.db import connection, connections
 from django.test.utils import CaptureQueriesContext
 
 from apps.detection.models import Alert
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -52,7 +52,7 @@ def test_lifecycle_of_a_group_of_5000_alerts(source: Connection) -> None:
 def test_repeated_group_reopens_its_incident_with_one_entry(source: Connection) -> None:
     notify(source, make_alerts(100))
     commander = PersonFactory(organisation=source.organisation, roles=["incident-commander"])
-    operations.resolve(Incident.objects.get(), by=commander, anyway=True)
+    lifecycle.resolve(Incident.objects.get(), by=commander, anyway=True)
     entries = notify(source, make_alerts(100))
     assert (entries["incident.reopened"], entries["alert.told"]) == (1, 1)
 

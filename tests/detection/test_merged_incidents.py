@@ -6,7 +6,7 @@ from typing import Any
 
 from apps.detection.models import Alert
 from apps.incidents.lifecycle import merging
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from tests.accounts.factories import PersonFactory
 from tests.detection.support.alerts import environment, post_alert, source

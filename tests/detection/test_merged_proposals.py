@@ -6,8 +6,7 @@ from django.db import DatabaseError, IntegrityError, transaction
 from apps.detection import watches
 from apps.detection.models import Proposal
 from apps.releases.tracking.merging import merge_deployments
-from apps.rollbacks import lifecycle
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import pre_approve
 from tests.detection.support.pre_approvals import declare_incident
@@ -20,10 +19,10 @@ def create_proposal(calm_scenario, watch):
     incident = declare_incident(calm_scenario)
 
     def create(**fields):
-        proposal_input, draft = proposing.prepare(
+        proposal_input, draft = proposals.prepare(
             incident, by=calm_scenario.rae, revision=watch.playbook.published, target=calm_scenario.good, inputs={}
         )
-        rollback = proposing.propose(proposal_input, draft)
+        rollback = proposals.propose(proposal_input, draft)
         lifecycle.cancel(rollback, by=calm_scenario.rae, reason="Not needed")
         fields = {"watch": watch, "release": calm_scenario.bad, **fields}
         return Proposal.objects.create(organisation=calm_scenario.organisation, rollback=rollback, **fields)

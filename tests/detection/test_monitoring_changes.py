@@ -8,12 +8,12 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
-from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models import MonitoringChange
 from apps.deployments.services import lifecycle
 from apps.detection import conflict_of_interest, events, pre_approvals, signals_page, watches
 from apps.detection.models import Watch
 from apps.people.access import tokens
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

@@ -7,18 +7,18 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.rule_lifecycle import create_rule
 from apps.chat.proposal_form import build_proposal_form
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.models import SchemaSource
-from apps.deployments.models.services import Dependency, Deployment, Environment
+from apps.deployments.models import Dependency, Deployment, Environment
 from apps.detection import events
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

@@ -6,17 +6,17 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.deployments import events as release_events
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.deployments.services.event_names import get_deployment_names
 from apps.detection import verdicts, watch_polling, watches
 from apps.detection.detections import record_detection
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import fit_subject
 from apps.paging import alert_paging
 from apps.people.on_call import rotations
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.communications.fixtures import lost_signal

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, UserReport, Watch
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK

@@ -20,9 +20,9 @@ from apps.deployments.services.lifecycle import change_environment
 from apps.detection import pre_approvals, watches
 from apps.detection.models import Proposal, Watch
 from apps.detection.watch_polling import poll_watch
-from apps.incidents.lifecycle import operations
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.incidents import lifecycle
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
@@ -43,11 +43,11 @@ def active_pre_approval(calm_scenario: Any, watch: Watch) -> Any:
 def create_proposal(scenario: Any, watch: Watch, pre_approval: Any) -> Proposal:
     """Return an automatic rollback proposal that could start under the pre-approval."""
     incident = declare_incident(scenario)
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         incident, by=scenario.rae, revision=pre_approval.revision, target=scenario.good, inputs={}, automatic=True
     )
     with transaction.atomic():
-        rollback = proposing.propose(proposal_input, draft)
+        rollback = proposals.propose(proposal_input, draft)
         return Proposal.objects.create(
             organisation=scenario.organisation,
             watch=watch,
@@ -81,7 +81,7 @@ def test_database_blocks_start_without_valid_pre_approval(
         == "The pre-approval has expired or been revoked."
     )
     assert (
-        get_denial_reason(lambda: freezes.freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
+        get_denial_reason(lambda: freezes.start_freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
         == "Rollbacks are frozen in this environment."
     )
     assert "is no longer an eligible approver" in get_denial_reason(cleos_roles.delete)
@@ -113,7 +113,7 @@ def test_stakeholders_are_notified_of_automatic_rollback(
 ) -> None:
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
     pre_approvals.start_rollback(proposal)
-    operations.start_recovery(proposal.rollback.incident)
+    lifecycle.start_recovery(proposal.rollback.incident)
     consume_events()
     assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
 
@@ -122,14 +122,14 @@ def test_pre_approval_votes_do_not_count_without_proposal_row(
     calm_scenario: Any, watch: Watch, active_pre_approval: Any
 ) -> None:
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         declare_incident(calm_scenario),
         by=calm_scenario.rae,
         revision=active_pre_approval.revision,
         target=calm_scenario.good,
         inputs={},
     )
-    manual_rollback = proposing.propose(proposal_input, draft)
+    manual_rollback = proposals.propose(proposal_input, draft)
     with pytest.raises(DatabaseError, match="No pre-approval covers this rollback"), transaction.atomic():
         grant_from_pre_approval(manual_rollback.approval_request, active_pre_approval.approval_request)
     assert {proposal.rollback.state, manual_rollback.state} == {"awaiting_approval"}

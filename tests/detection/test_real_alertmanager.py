@@ -17,8 +17,8 @@ from django.urls import reverse
 
 from apps.core.exceptions import ApplicationError
 from apps.detection.models import Alert
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from rollback_portal.adapters import alertmanager
 from rollback_portal.instance import binaries
 from tests.accounts.factories import PersonFactory
@@ -99,14 +99,14 @@ def test_alert_lifecycle(transactional_db: None, tmp_path: Path, settings: Any) 
             create_rule(environment, source, severity="critical")
             incident = eventually(Incident.objects.first, description="a repeat to declare the incident")
             with pytest.raises(ApplicationError) as error:
-                operations.resolve(incident, by=commander)
+                lifecycle.resolve(incident, by=commander)
             assert error.value.code == "alert_firing"
 
-            operations.resolve(incident, by=commander, anyway=True)
+            lifecycle.resolve(incident, by=commander, anyway=True)
             assert eventually(Incident.objects.active().first, description="a repeat to reopen it") == incident
 
             write_alerting_rule(tmp_path, "vector(1) < 0")
             urlopen(Request(reload_url, method="POST")).close()
             eventually(Alert.objects.in_state("resolved").exists, description="the resolution")
-    assert operations.resolve(incident, by=commander).resolved_at
+    assert lifecycle.resolve(incident, by=commander).resolved_at
     assert Alert.objects.get().incident == incident

@@ -5,13 +5,13 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.lifecycle import deactivate_person, revoke_role
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import Watch
 from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import Playbook
 from apps.readiness import evaluation
 from apps.rollbacks.advice import advisor
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory

@@ -5,12 +5,12 @@ from django.urls import reverse
 
 from apps.accounts.authentication import reauthentication
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection import pre_approvals, signals_page, watches
 from apps.detection.models import PreApproval, Watch
 from apps.detection.pre_approvals import PreApprovalTerms
 from apps.detection.trigger import get_trigger_key
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.lifecycle.publication import Justifications, JustificationsMissingError
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable

@@ -6,7 +6,7 @@ import pytest
 from django.utils import timezone
 
 from apps.core.clock import database_now
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.detection import watch_polling, watches
 from apps.detection.measurement import read_metric
 from apps.detection.models import Watch

@@ -6,7 +6,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.releases.verification.charts import load_charts
 from tests.deployments.conftest import ada, make_browser, mavericks

@@ -8,8 +8,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.deployments import events
-from apps.deployments.models.live_sources import SOURCE_HOST
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from apps.deployments.services.locks import lock_environment
 from apps.detection import conflict_of_interest
 from apps.releases.marking import mark_good, mark_unfit
@@ -18,7 +17,7 @@ from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.merging import merge_deployments
 from apps.releases.tracking.reverification import verify_again
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.deployments.conftest import make_api_client

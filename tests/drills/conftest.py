@@ -6,7 +6,7 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments.services import lifecycle
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.incidents.factories import create_live_deployment

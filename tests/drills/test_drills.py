@@ -15,14 +15,14 @@ from apps.drills import calendar_feed, lifecycle, reminders
 from apps.drills.models import Drill
 from apps.drills.step_times import list_run_timings
 from apps.drills.upcoming import list_upcoming
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.definition.drill_dates import add_drill_interval
-from apps.playbooks.lifecycle import revisions as playbooks
 from apps.playbooks.lifecycle import upkeep
+from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from tests.providers.factories import ConnectionFactory
 
@@ -96,10 +96,10 @@ def publish_playbook(slug, step, environment):
 def propose(incident, playbook, person, environment):
     """Propose rolling the environment back to v1 with the playbook."""
     target = environment.deployments.filter(version="v1").first()
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         incident, by=person, revision=playbook.published, target=target, inputs={}, environment=environment
     )
-    return proposing.propose(proposal_input, draft)
+    return proposals.propose(proposal_input, draft)
 
 
 @pytest.mark.django_db(transaction=True)

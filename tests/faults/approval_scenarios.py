@@ -15,13 +15,13 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.launchdarkly.provider import LaunchDarkly
 from rollback_portal.sdk.contract import Outcome
@@ -98,7 +98,7 @@ def _fail_commits(table: str) -> Iterator[None]:
 def freeze_starts_before_first_call(trial: Trial) -> Evidence:
     """Rollbacks are frozen after the approval and before anything was sent."""
     rollback = trial.start_rollback(CHAT_STEP)
-    freezes.freeze(trial.stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    freezes.start_freeze(trial.stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     loop.advance(rollback.pk)
     return trial.collect_evidence()
 
@@ -125,10 +125,10 @@ def _cast_approval(rollback: Rollback, person: Person) -> None:
 @register_scenario("expired-votes-count", ends="awaiting_approval")
 def last_vote_blocks_until_request_expires(trial: Trial) -> Evidence:
     """The deciding vote blocks on the voter's row lock until the approval request has expired."""
-    original = approval_requests.request_approval
+    original = proposing.request_approval
     # Shorten the approval request's lifetime to 2.5 seconds.
     with replace_attribute(
-        approval_requests, "request_approval", lambda **kwargs: original(**{**kwargs, "expires_minutes": 2.5 / 60})
+        proposing, "request_approval", lambda **kwargs: original(**{**kwargs, "expires_minutes": 2.5 / 60})
     ):
         rollback = trial.stage.propose(build_playbook(CHAT_STEP))
     _cast_approval(rollback, trial.stage.ava)

@@ -14,7 +14,7 @@ from django.db import DatabaseError, connection, connections
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks.engine import loop
 from apps.rollbacks.engine import worker as polling
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.sdk.contract import Outcome
 from tests.faults.collecting import collect, fetch_journal
 from tests.faults.evidence import Evidence, Limits, Operation

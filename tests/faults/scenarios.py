@@ -13,7 +13,7 @@ from apps.core.clock import database_now
 from apps.rollbacks import events
 from apps.rollbacks.engine import attempts, loop
 from apps.rollbacks.lease import lease as leases
-from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import AttemptState
 from apps.rollbacks.transitions import transition_attempt
 from apps.timeline.audit_log import SYSTEM, record_event

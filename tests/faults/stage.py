@@ -13,9 +13,9 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person
 from apps.deployments.services import lifecycle
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.people.access import tokens
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as providers
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM

@@ -56,7 +56,9 @@ def test_leaked_secret_is_found_in_logs_and_tables(scenario: Any, tmp_path: Path
 def test_frozen_paused_and_cancelled_run_has_no_violations(scenario: Any) -> None:
     scenario.waits = True
     rollback = scenario.approve(scenario.propose(build_playbook(ONE_FLAG + CHAT_STEP)))
-    freeze = freezes.freeze(scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    freeze = freezes.start_freeze(
+        scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait"
+    )
     loop.advance(rollback.pk)
     assert find_violations(collect_evidence(scenario)) == []
     lifting.lift(freeze, by=SYSTEM)

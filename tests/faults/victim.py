@@ -10,7 +10,7 @@ from django.db import OperationalError
 from apps.core.clock import database_now
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 IDLE_STATES = frozenset({"succeeded", "failed", "cancelled", "needs_operator", "paused"})
 POLL_SECONDS = 0.1

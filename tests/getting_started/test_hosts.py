@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers.connections.cloud_identity import get_external_id
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Connection

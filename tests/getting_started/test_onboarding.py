@@ -11,7 +11,7 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.getting_started.stages import NEXT_TARGET_TEXT, OnboardingProgress, get_setup_hint
 from apps.people.sign_in import first_administrator
 from apps.providers.models import Connection

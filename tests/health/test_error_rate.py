@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, ErrorSample, sum_window
 from apps.health.samples.rounds import build_round
 

@@ -7,8 +7,7 @@ from http.server import HTTPServer
 from django.test import Client
 from django.utils import timezone
 
-from apps.deployments.models.images import RegistryImage
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RegistryImage
 from apps.playbooks.shipped import publish_applicable
 from apps.releases.targets.image_checks import check_due_images
 from apps.releases.targets.probe import probe_targets

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from apps.deployments.models.images import ImageReport, ImageState
+from apps.deployments.models import ImageReport, ImageState
 from apps.providers.connections.credentials import load_config
 from apps.providers.registry import get_provider
 from apps.releases.targets.image_checks import check_due_images, check_environment

@@ -6,8 +6,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.images import RegistryImage
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment, RegistryImage
 from apps.providers.models import Connection, Runner
 from apps.readiness.checking import run_check
 from apps.readiness.evaluation import evaluate

@@ -12,12 +12,12 @@ from factory.django import DjangoModelFactory
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle as deployments
 from apps.health.models import ProbeRound
 from apps.health.samples.error_rate import MAX_WINDOW
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
@@ -56,7 +56,7 @@ class IncidentFactory(DjangoModelFactory):
     @classmethod
     def _create(cls, model: type[Incident], *args: Any, **kwargs: Any) -> Incident:
         environment = kwargs["environment"]
-        return operations.declare(environment.organisation, service=environment.service, **kwargs)
+        return lifecycle.declare(environment.organisation, service=environment.service, **kwargs)
 
 
 def record_probe_round(environment: Environment, failures: int, requests: int = 20) -> None:

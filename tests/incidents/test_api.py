@@ -7,8 +7,8 @@ from itertools import pairwise
 
 import pytest
 
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_live_deployment
@@ -80,7 +80,7 @@ def test_read_only_token_cannot_declare(api_client_for, ian, environment):
 
 def test_list_paginates_and_combines_filters(api_client_for, ian, environment):
     incidents = [IncidentFactory(environment=environment, title=f"Number {n}", severity=f"P{n % 2}") for n in range(5)]
-    operations.resolve(incidents[0], by=ian)
+    lifecycle.resolve(incidents[0], by=ian)
     api_client = api_client_for(ian)
     seen_ids, cursor = [], None
     while True:
@@ -110,7 +110,7 @@ def test_resolve_needs_no_body_and_conflicts_on_repeat(api_client_for, ian, envi
 
 def test_stakeholder_sees_only_status_page_data(api_client_for, ian, stella, environment):
     incident = IncidentFactory(environment=environment, summary="canary-summary")
-    operations.identify(
+    lifecycle.identify(
         incident, by=ian, suspect=create_live_deployment(environment, "canary-version", 10), reason="canary"
     )
     notes.add_note(incident, by=ian, text="canary-note")

@@ -5,8 +5,8 @@ from django.utils import timezone
 from apps.accounts.lifecycle import deactivate_person, revoke_role
 from apps.checklists.commitments import iter_commitments
 from apps.checklists.lifecycle import add_item
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -17,7 +17,7 @@ from tests.timeline.consuming import consuming_events
 def test_commander_is_unassigned_only_from_open_incidents(environment, ian):
     open_incident, resolved_incident = IncidentFactory.create_batch(2, environment=environment)
     Incident.objects.update(commander=ian)
-    operations.resolve(resolved_incident, by=ian)
+    lifecycle.resolve(resolved_incident, by=ian)
     with consuming_events():
         deactivate_person(ian, by=SYSTEM)
     assert Incident.objects.get(commander=None) == open_incident
@@ -34,7 +34,7 @@ def test_follow_up_marks_its_deactivated_owner(environment, ian):
 def test_commander_is_unassigned_with_their_last_qualifying_role(environment):
     roles = ["incident-commander", "reliability-partner", "stakeholder"]
     commander = PersonFactory(organisation=environment.organisation, roles=roles)
-    operations.take_command(IncidentFactory(environment=environment), by=commander)
+    lifecycle.take_command(IncidentFactory(environment=environment), by=commander)
     for slug, expected in (("incident-commander", commander), ("reliability-partner", None)):
         with consuming_events():
             revoke_role(commander, commander.roles.get(slug=slug), by=SYSTEM)

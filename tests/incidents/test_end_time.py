@@ -8,8 +8,9 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.incidents.lifecycle import corrections, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import corrections
+from apps.incidents.models import Incident
 from tests.incidents.factories import IncidentFactory, record_probe_round
 
 DURATION = timedelta(minutes=25)
@@ -42,7 +43,7 @@ def test_invalid_times_are_rejected(incident, started_at, ian, api_client_for):
     invalid_times = [(started_at - DURATION).isoformat(), (timezone.now() + DURATION).isoformat(), "2026-08-18 14:02"]
     for invalid in invalid_times:
         assert api.post(f"{path}/resolution", {"resolved_at": invalid}).status_code == 422
-    operations.resolve(incident, by=ian, resolved_at=started_at + DURATION)
+    lifecycle.resolve(incident, by=ian, resolved_at=started_at + DURATION)
     for invalid in [*invalid_times, None]:
         assert api.patch(path, {"resolved_at": invalid}).status_code == 422
     assert api.patch(path, {"started_at": (started_at + 2 * DURATION).isoformat()}).json()["field"] == "started_at"
@@ -71,7 +72,7 @@ def test_resolve_form_keeps_input_through_errors_and_confirmation(incident, star
 
 
 def test_end_time_may_precede_a_mistaken_reopening(incident, started_at, ian):
-    operations.resolve(incident, by=ian)
-    operations.reopen(incident, by=ian, reason="By mistake")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.reopen(incident, by=ian, reason="By mistake")
+    lifecycle.resolve(incident, by=ian)
     assert corrections.correct(incident, by=ian, resolved_at=started_at + DURATION).resolved_at == started_at + DURATION

@@ -10,9 +10,9 @@ from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
 from apps.core.exceptions import ApplicationError
+from apps.incidents import lifecycle
 from apps.incidents.follow_ups.commitments import list_follow_ups, list_open_follow_ups
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -44,31 +44,31 @@ def test_next_public_update_fulfils_announced_update(incident, ian):
 
 def test_resolving_leaves_public_summary_outstanding(incident, ian):
     post_update(incident, by=ian, audience="public", text="Links fail.")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert ["summary" in follow_up.title for follow_up in list_open_follow_ups(reload_incident(incident))] == [True]
 
 
 def test_closing_with_open_follow_up_requires_reason(incident, ian):
     with pytest.raises(ApplicationError, match="Resolve the incident before closing it"):
-        operations.close(incident, by=ian)
+        lifecycle.close(incident, by=ian)
     items = [{"text": "Hold the review", "due_at": timezone.now() + timedelta(days=1)}]
     checklist = checklists.create_checklist(incident, None, "Follow-ups", items, by=SYSTEM)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     with raises_code("promises_open") as exc_info:
-        operations.close(incident, by=ian)
+        lifecycle.close(incident, by=ian)
     assert exc_info.value.extra["open"] == ["Hold the review"]
-    closed = operations.close(incident, by=ian, reason="The review is part of INC-7's.")
+    closed = lifecycle.close(incident, by=ian, reason="The review is part of INC-7's.")
     assert closed.closed_at
     assert Event.objects.get(kind="incident.closed").details["left_open"] == ["Hold the review"]
     # Closing again changes nothing.
-    assert operations.close(incident, by=ian).closed_at == closed.closed_at
+    assert lifecycle.close(incident, by=ian).closed_at == closed.closed_at
     assert checklist.items.get().state == "open"
 
 
 def test_incident_can_close_once_follow_ups_are_done(browser_for, api_client_for, ian, incident):
     items = [{"text": "Hold the review", "due_at": timezone.now() + timedelta(days=1)}]
     checklist = checklists.create_checklist(incident, None, "Follow-ups", items, by=SYSTEM)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     api_client = api_client_for(ian)
     response = api_client.post(f"/incidents/{incident.pk}/closure", {})
     assert (response.status_code, response.json()["code"]) == (409, "promises_open")

@@ -12,8 +12,8 @@ from django.utils import timezone
 from apps.dashboard.situation import Situation
 from apps.health.samples.readings import get_readings
 from apps.health.status import get_health
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
 
@@ -31,8 +31,8 @@ def create_recovered_incident(environment: Any) -> Incident:
     create_live_deployment(environment, "v2.30.4", 600, good=True)
     create_live_deployment(environment, "v2.31.0", 14)
     incident = IncidentFactory(environment=environment)
-    operations.start_recovery(incident)
-    return operations.start_monitoring(incident)
+    lifecycle.start_recovery(incident)
+    return lifecycle.start_monitoring(incident)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) 
 
 
 def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
-    incident = operations.resolve(create_recovered_incident(environment), by=ian)
+    incident = lifecycle.resolve(create_recovered_incident(environment), by=ian)
     record_probe_round(environment, 5)
     assert get_next_step_text(incident, ian) == f"Resolved, but currently failing. {ABOVE_THRESHOLD}. Declare incident"
 

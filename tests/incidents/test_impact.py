@@ -8,7 +8,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.services.description import DependencySpec, change_service, list_components
 from apps.incidents.impact.affected import get_affected_names, mark_affected
 from apps.incidents.lifecycle import terms
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

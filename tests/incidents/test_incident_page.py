@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.dashboard.situation import Situation
 from apps.health.models import ProbeRound
-from apps.incidents.models.incidents import Attachment, Incident, Note
+from apps.incidents.models import Attachment, Incident, Note
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_sync import apply_url_report
 from apps.status_pages.updates import message_templates

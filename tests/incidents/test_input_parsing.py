@@ -12,7 +12,7 @@ from apps.accounts.lifecycle import change_contact
 from apps.accounts.models import Holiday
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.lifecycle import terms
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.readiness import deploy_gate
 from apps.releases.gate import redeployment
 from apps.releases.tracking.live_release import record_went_live

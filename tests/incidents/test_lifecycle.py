@@ -10,8 +10,8 @@ from django.db import DatabaseError, connections, transaction
 from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.states import TRANSITIONS
 from apps.incidents.timeline import notes
 from apps.timeline.audit_log import SYSTEM
@@ -27,7 +27,7 @@ def get_event_kinds(incident):
 
 
 def test_declaring_needs_minimal_fields_and_makes_declarer_commander(environment, ian):
-    incident = operations.declare(
+    incident = lifecycle.declare(
         environment.organisation,
         by=ian,
         title="Share links fail",
@@ -72,7 +72,7 @@ def test_invalid_input_raises_field_error(environment, overrides, field):
 def test_environment_must_belong_to_service(environment):
     other_environment = create_production_environment(OrganisationFactory())
     with pytest.raises(InvalidInputError) as exc_info:
-        operations.declare(
+        lifecycle.declare(
             environment.organisation,
             by=SYSTEM,
             title="x",
@@ -86,11 +86,11 @@ def test_environment_must_belong_to_service(environment):
 def test_full_lifecycle_records_events_in_order(environment, ian):
     release = create_live_deployment(environment, "v2.31.0", 20)
     incident = IncidentFactory(environment=environment)
-    operations.take_command(incident, by=ian)
-    operations.identify(incident, by=ian, suspect=release, reason="Errors began after it")
-    operations.start_recovery(incident)
-    operations.start_monitoring(incident)
-    resolved = operations.resolve(incident, by=ian, note="Secret cause")
+    lifecycle.take_command(incident, by=ian)
+    lifecycle.identify(incident, by=ian, suspect=release, reason="Errors began after it")
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
+    resolved = lifecycle.resolve(incident, by=ian, note="Secret cause")
     assert resolved.state == "resolved"
     assert resolved.resolved_at is not None
     assert get_event_kinds(incident) == [
@@ -108,11 +108,11 @@ def test_full_lifecycle_records_events_in_order(environment, ian):
 def test_stakeholder_events_omit_notes_and_cause(environment, ian):
     incident = IncidentFactory(environment=environment, summary="canary-summary")
     notes.add_note(incident, by=ian, text="canary-note")
-    operations.identify(
+    lifecycle.identify(
         incident, by=ian, suspect=create_live_deployment(environment, "canary-version", 20), reason="canary-reason"
     )
-    operations.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
-    operations.resolve(incident, by=ian, note="canary-resolution")
+    lifecycle.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
+    lifecycle.resolve(incident, by=ian, note="canary-resolution")
     external_events = Event.objects.filter(incident=incident).exclude(visibility="internal")
     assert external_events.count() == 3  # declared, identified and resolved
     assert not [event for event in external_events if "canary" in f"{event.text}{event.details}"]
@@ -120,17 +120,17 @@ def test_stakeholder_events_omit_notes_and_cause(environment, ian):
 
 def test_cannot_resolve_during_rollback(environment, ian):
     incident = IncidentFactory(environment=environment)
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     with pytest.raises(ApplicationError, match="A rollback is in progress"):
-        operations.resolve(incident, by=ian)
-    operations.halt_recovery(incident, reason="It failed.")
-    assert operations.resolve(incident, by=ian).state == "resolved"
+        lifecycle.resolve(incident, by=ian)
+    lifecycle.halt_recovery(incident, reason="It failed.")
+    assert lifecycle.resolve(incident, by=ian).state == "resolved"
 
 
 def test_resolved_incident_rejects_transitions_but_accepts_notes(environment, ian):
     incident = IncidentFactory(environment=environment)
-    operations.resolve(incident, by=ian)
-    for action in (operations.resolve, operations.take_command, operations.identify, operations.start_recovery):
+    lifecycle.resolve(incident, by=ian)
+    for action in (lifecycle.resolve, lifecycle.take_command, lifecycle.identify, lifecycle.start_recovery):
         with pytest.raises(ApplicationError) as exc_info:
             action(incident, by=ian)
         assert exc_info.value.extra["state"] == "resolved"
@@ -141,28 +141,28 @@ def test_resolved_incident_rejects_transitions_but_accepts_notes(environment, ia
 def test_reopening_continues_the_same_incident(environment, ian):
     incident = IncidentFactory(environment=environment)
     with pytest.raises(ApplicationError, match="already open"):
-        operations.reopen(incident, by=ian, reason="It is back")
-    operations.close(operations.resolve(incident, by=ian), by=ian)
+        lifecycle.reopen(incident, by=ian, reason="It is back")
+    lifecycle.close(lifecycle.resolve(incident, by=ian), by=ian)
     with pytest.raises(InvalidInputError):
-        operations.reopen(incident, by=ian, reason=" ")
-    reopened = operations.reopen(incident, by=ian, reason="canary-reason")
+        lifecycle.reopen(incident, by=ian, reason=" ")
+    reopened = lifecycle.reopen(incident, by=ian, reason="canary-reason")
     assert (reopened.state, reopened.resolved_at, reopened.closed_at) == ("investigating", None, None)
     external_events = Event.objects.filter(incident=incident).exclude(visibility="internal").order_by("pk")
     assert [event.text for event in external_events][-1] == "Ian Commander reopened the incident"
     assert not [event for event in external_events if "canary" in f"{event.text}{event.details}"]
-    operations.resolve(reopened, by=ian)
+    lifecycle.resolve(reopened, by=ian)
     assert Incident.objects.count() == 1, "metrics count it once"
 
 
 def test_engine_transitions_are_idempotent(environment):
     incident = IncidentFactory(environment=environment)
     # Without a rollback in progress, these two calls do nothing.
-    operations.start_monitoring(incident)
-    operations.halt_recovery(incident, reason="no run")
-    operations.start_recovery(incident)
-    operations.start_recovery(incident)
-    operations.start_monitoring(incident)
-    operations.start_monitoring(incident)
+    lifecycle.start_monitoring(incident)
+    lifecycle.halt_recovery(incident, reason="no run")
+    lifecycle.start_recovery(incident)
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
+    lifecycle.start_monitoring(incident)
     assert get_event_kinds(incident) == ["incident.declared", "incident.recovery_begun", "incident.monitored"]
 
 

@@ -4,19 +4,20 @@ import pytest
 from django.utils import timezone
 from django.utils.html import escape
 
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility
 from apps.checklists import lifecycle as checklists
 from apps.dashboard.situation import Situation
 from apps.detection.models import IncidentDetection
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope
-from apps.incidents.lifecycle import merging, operations
+from apps.incidents.lifecycle import merging
 from apps.metrics.definitions import FALSE_ALARM_RATE
 from apps.metrics.report import get_incident_metrics
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.lifecycle import cancel
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.chart import build_chart
 from apps.status_pages.updates.incident_status import build_status
@@ -45,17 +46,17 @@ def test_closing_does_not_name_hidden_follow_ups(incident, ian):
     duplicate = declare_in_other_service(incident.organisation)
     checklists.add_item(duplicate, "Follow-ups", by=ian, text="canary", due_at=timezone.now())
     checklists.add_item(incident, "Follow-ups", by=ian, text="Rotate the key", due_at=timezone.now())
-    operations.resolve(merging.merge(duplicate, incident, by=ian), by=ian)
+    lifecycle.resolve(merging.merge(duplicate, incident, by=ian), by=ian)
 
     with raises_code("promises_open") as raised:
-        operations.close(incident, by=create_responder_for(incident.service))
+        lifecycle.close(incident, by=create_responder_for(incident.service))
     assert raised.value.extra["open"] == ["Rotate the key"]
     assert "canary" not in raised.value.message
     with raises_code("promises_open") as raised:
-        operations.close(incident, by=ian)
+        lifecycle.close(incident, by=ian)
     assert "canary" in raised.value.extra["open"]
 
-    operations.close(incident, by=ian, reason="Tracked elsewhere")
+    lifecycle.close(incident, by=ian, reason="Tracked elsewhere")
     details = incident.events.get(kind="incident.closed").details
     assert details["left_open"] == ["Rotate the key"]
     assert details["left_open_count"] == 2

@@ -14,11 +14,10 @@ from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
 from apps.core.exceptions import ApplicationError
-from apps.incidents import events
+from apps.incidents import events, lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as lifecycle
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.models import Incident, Note
 from apps.incidents.timeline import notes
 from apps.postmortems import evidence
 from apps.postmortems import lifecycle as postmortems

@@ -16,7 +16,7 @@ from django.utils import timezone
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.dashboard.feed import build_feed, get_events
 from apps.dashboard.situation import Situation
-from apps.incidents.models.incidents import Note
+from apps.incidents.models import Note
 from apps.incidents.page import timeline
 from apps.incidents.page.timeline import TimelineFilter
 from apps.incidents.timeline import notes as incident_notes

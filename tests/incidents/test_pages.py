@@ -6,8 +6,8 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from apps.status_pages.updates.lifecycle import post_update
 from tests.incidents.factories import IncidentFactory, create_live_deployment
@@ -38,7 +38,7 @@ def test_countdown_is_hidden_after_recovery_deadline(browser_for, ian, environme
 
 
 def test_home_page_omits_resolved_incidents(browser_for, ian, environment):
-    operations.resolve(IncidentFactory(environment=environment, title="Yesterday"), by=ian)
+    lifecycle.resolve(IncidentFactory(environment=environment, title="Yesterday"), by=ian)
     html = browser_for(ian).get("/").content.decode()
     assert "No open incidents" in html
     assert "Declare incident" in html
@@ -119,7 +119,7 @@ def test_every_action_works_as_plain_form_post(browser_for, ian, active_incident
 
 def test_rejected_action_shows_reason(browser_for, ian, active_incident):
     browser = browser_for(ian)
-    operations.start_recovery(active_incident)
+    lifecycle.start_recovery(active_incident)
     response = browser.post(reverse("incidents:resolve", args=[active_incident.pk]))
     assert response.status_code == 409
     assert "A rollback is in progress" in response.content.decode()
@@ -140,7 +140,7 @@ def test_incident_list_filters_and_paginates(browser_for, ian, environment):
     for number in range(30):
         incident = IncidentFactory(environment=environment, title=f"Number {number:02}", severity=f"P{number % 4}")
         if number:
-            operations.resolve(incident, by=ian, note="Recovered.", anyway=True)
+            lifecycle.resolve(incident, by=ian, note="Recovered.", anyway=True)
     browser = browser_for(ian)
     html = browser.get("/incidents/").content.decode()
     assert html.count("data-incident=") == 26  # the open incident and a page of resolved ones

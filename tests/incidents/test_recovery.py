@@ -7,14 +7,15 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.health.models import ProbeRound
+from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import get_recovery, record_recoveries
 from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, move, set_impacts
-from apps.incidents.lifecycle import corrections, merging, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import corrections, merging
+from apps.incidents.models import Incident
 from apps.postmortems.draft import build_initial_content
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
@@ -58,11 +59,11 @@ def recover(incident):
 def test_later_run_single_failure_resolution_and_new_rto_change_nothing(incident, ian, api_client_for, browser_for):
     recover(incident)
     recovery = get_recovery(reload(incident))
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     probe(incident.environment, failed_rounds=1)
     probe(incident.environment)
-    operations.start_monitoring(incident)
-    operations.resolve(incident, by=ian)
+    lifecycle.start_monitoring(incident)
+    lifecycle.resolve(incident, by=ian)
     Service.objects.update(rto_minutes=1)
 
     assert get_recovery(reload(incident)) == recovery
@@ -91,7 +92,7 @@ def test_without_evidence_the_end_time_is_the_recovery(incident, ian):
     probe(incident.environment)
     assert recovered_at(incident) is None
     ended_at = timezone.now() - 5 * MINUTE
-    operations.resolve(incident, by=ian, resolved_at=ended_at)
+    lifecycle.resolve(incident, by=ian, resolved_at=ended_at)
     assert recovered_at(incident) == ended_at
     corrections.correct(incident, by=ian, resolved_at=ended_at + MINUTE)
     assert recovered_at(incident) == ended_at + MINUTE
@@ -99,7 +100,7 @@ def test_without_evidence_the_end_time_is_the_recovery(incident, ian):
 
 def test_resolving_during_a_breach_is_no_recovery(incident, ian, browser_for):
     probe(incident.environment, failed_rounds=2)
-    resolved_at = operations.resolve(incident, by=ian, anyway=True).resolved_at
+    resolved_at = lifecycle.resolve(incident, by=ian, anyway=True).resolved_at
     assert recovered_at(incident) is None
     assert "Resolved before recovery" in browser_for(ian).get(incident.get_absolute_url()).text
     assert "Resolved before recovery" in build_initial_content(reload(incident))["summary"]
@@ -140,14 +141,14 @@ def test_fix_that_did_not_work_is_no_recovery(environment, ian, is_marked):
     if is_marked:
         set_impacts(incident, [ImpactChange(environment, recovered=False)], by=ian)
     else:
-        operations.identify(incident, by=ian)
+        lifecycle.identify(incident, by=ian)
     probe(environment)
     assert recovered_at(incident) is None
 
 
 def test_correcting_the_environments_of_a_resolved_incident_keeps_its_recovery(incident, ian):
     recovery_time = recover(incident)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     set_impacts(incident, [ImpactChange(EnvironmentFactory(service=incident.service, name="eu"))], by=ian)
     move(incident, EnvironmentFactory(service=incident.service, name="us"), by=ian)
     assert recovered_at(incident) == recovery_time
@@ -155,8 +156,8 @@ def test_correcting_the_environments_of_a_resolved_incident_keeps_its_recovery(i
 
 def test_reopening_withdraws_the_recovery_although_the_probe_passes(incident, ian):
     recover(incident)
-    operations.resolve(incident, by=ian)
-    operations.reopen(incident, by=ian, reason="Uploads still fail")
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.reopen(incident, by=ian, reason="Uploads still fail")
     probe(incident.environment)
     assert recovered_at(incident) is None
 

@@ -15,11 +15,10 @@ from apps.communications.incidents import routes
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.services.description import change_service
 from apps.detection.detections import record_detection
-from apps.incidents import events
+from apps.incidents import events, lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.timeline import streams
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.status_page import public_page, uptime
@@ -158,7 +157,7 @@ def test_any_failing_environment_guards_the_resolution(environment, billing, inc
     record_probe_round(billing, 10)
     for person, names_billing in ((ian, True), (create_member(environment.service), False)):
         with pytest.raises(ApplicationError) as raised:
-            operations.resolve(incident, by=person)
+            lifecycle.resolve(incident, by=person)
         assert (raised.value.code, "billing" in raised.value.message) == ("limit_broken", names_billing)
 
 
@@ -172,7 +171,7 @@ def test_move_replaces_the_environment_with_its_suspect_and_commander(
     environment, billing, ian, api_client_for
 ) -> None:
     incident = IncidentFactory(environment=environment, by=create_member(environment.service))
-    operations.identify(incident, by=ian, suspect=create_live_deployment(environment, "v2", 5))
+    lifecycle.identify(incident, by=ian, suspect=create_live_deployment(environment, "v2", 5))
     response = api_client_for(ian).patch(f"/incidents/{incident.pk}", {**BILLING, "title": "Invoices fail"})
     assert list_impacts(response) == [("billing", "partial_outage")]
     assert [response.json()[name] for name in ("title", "suspect", "commander")] == ["Invoices fail", None, None]
@@ -221,9 +220,9 @@ def test_suspect_components_and_breaches_of_a_hidden_service_stay_hidden(
 ) -> None:
     member, path = create_member(environment.service), f"/incidents/{incident.pk}"
     api_client_for(ian).put(f"{path}/affected", {"components": [{"service": "billing", "name": "Invoices"}]})
-    operations.identify(incident, by=ian, suspect=create_live_deployment(billing, "v77.7.0", 90))
+    lifecycle.identify(incident, by=ian, suspect=create_live_deployment(billing, "v77.7.0", 90))
     record_probe_round(billing, 10)
-    operations.resolve(incident, by=ian, anyway=True)
+    lifecycle.resolve(incident, by=ian, anyway=True)
 
     def find_hidden_names(response) -> list[str]:
         assert response.status_code == 200

@@ -6,10 +6,10 @@ from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE
 from apps.drills.models import Drill
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope
-from apps.incidents.lifecycle import merging, operations
-from apps.incidents.models.incidents import Incident
-from apps.incidents.models.search import SearchDocument
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident, SearchDocument
 from apps.incidents.timeline import notes
 from apps.people.users import erasure
 from apps.playbooks.models import Playbook
@@ -39,7 +39,7 @@ def incident(environment, ian):
     post_update(incident, by=ian, audience="internal", text="Invoices: suspecting pgbouncer")
     post_update(incident, by=ian, audience="stakeholder", text="Invoices are delayed")
     post_update(incident, by=ian, audience="public", text="Parcels ship tomorrow")
-    incident = operations.resolve(incident, by=ian, note="Drained the <b>queue</b>")
+    incident = lifecycle.resolve(incident, by=ian, note="Drained the <b>queue</b>")
     write_root_cause(incident, ian, "The certificate expired.")
     return incident
 
@@ -124,7 +124,7 @@ def test_erased_name_stops_matching(environment, ian):
     incident = IncidentFactory(environment=environment, summary="Zelda saw it")
     notes.add_note(incident, by=ian, text="Ask Zelda")
     post_update(incident, by=ian, audience="internal", text="Zelda is on it")
-    incident = operations.resolve(incident, by=ian, note="Zelda fixed it")
+    incident = lifecycle.resolve(incident, by=ian, note="Zelda fixed it")
     write_root_cause(incident, ian, "Zelda knows")
     client = make_api_client(ian)
     assert search(client, "zelda")
@@ -156,7 +156,7 @@ def test_scoped_user_cannot_match_text_about_other_services(scenario, shop, glob
     scope.add_environments(shared, [scenario.environment], by=SYSTEM)
     own = IncidentFactory(environment=shop, title=current.title)
     for incident in (hidden, shared, own):
-        resolved = operations.resolve(incident, by=scenario.rae, anyway=True)
+        resolved = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
         write_root_cause(resolved, scenario.rae, "Basalt")
     assert list(search(client, "basalt")) == [own.reference]
     has_root_cause = {match["reference"]: bool(match["root_cause"]) for match in get_similar(person, current)}
@@ -198,7 +198,7 @@ def test_lookups_isolate_tenants_without_row_level_security(scenario, mallory):
 @pytest.mark.django_db(transaction=True)
 def test_similar_incidents_show_only_the_recorded_resolution(incident, ian):
     unrelated = IncidentFactory(environment=incident.environment, title="Portal login fails in production")
-    operations.resolve(unrelated, by=ian)
+    lifecycle.resolve(unrelated, by=ian)
     current = IncidentFactory(environment=incident.environment, title="Portal order page fails in production")
     (match,) = get_similar(ian, current)
     assert (match["reference"], match["rollbacks"]) == ("INC-1", [])
@@ -208,9 +208,9 @@ def test_similar_incidents_show_only_the_recorded_resolution(incident, ian):
     assert f'hx-get="{card_url}"' in browser.get(current.get_absolute_url()).text
     assert "Drained the &lt;b&gt;queue" in browser.get(card_url).text
 
-    operations.reopen(incident, by=ian, reason="It came back")
+    lifecycle.reopen(incident, by=ian, reason="It came back")
     assert get_similar(ian, current) == []
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert get_similar(ian, current)[0]["resolution_note"] is None
 
 
@@ -224,7 +224,7 @@ def test_similar_incident_lists_rollback_of_its_duplicate(scenario):
     rollback = scenario.run(scenario.approve(scenario.propose()))
     survivor = IncidentFactory(environment=scenario.environment, title="Blank pages")
     merging.merge(scenario.incident, survivor, by=scenario.rae)
-    operations.resolve(survivor, by=scenario.rae, anyway=True)
+    lifecycle.resolve(survivor, by=scenario.rae, anyway=True)
     current = IncidentFactory(environment=scenario.environment, title=scenario.incident.title)
     (match,) = get_similar(scenario.rae, current)
     assert match["reference"] == survivor.reference
@@ -267,7 +267,7 @@ def test_other_database_roles_cannot_call_the_lookups(function):
 
 
 def test_drill_is_not_a_similar_incident(scenario):
-    past = operations.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    past = lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     current = IncidentFactory(environment=scenario.environment, title=past.title)
     assert get_similar(scenario.rae, current)
     playbook = Playbook.objects.filter(organisation=past.organisation).first()
@@ -279,13 +279,13 @@ def test_drill_is_not_a_similar_incident(scenario):
 @pytest.mark.django_db(transaction=True)
 def test_resolution_note_of_duplicate_needs_access_to_it(scenario, shop):
     shop_user = create_shop_only_person(scenario, shop, {SEE})
-    duplicate = operations.resolve(scenario.incident, by=scenario.rae, note="Purged the cache", anyway=True)
-    survivor = operations.resolve(shop.incidents.get(), by=scenario.rae, anyway=True)
+    duplicate = lifecycle.resolve(scenario.incident, by=scenario.rae, note="Purged the cache", anyway=True)
+    survivor = lifecycle.resolve(shop.incidents.get(), by=scenario.rae, anyway=True)
     survivor = merging.merge(duplicate, survivor, by=scenario.rae)
     current = IncidentFactory(environment=shop, title=survivor.title)
     assert get_similar(scenario.rae, current)[0]["resolution_note"] == "Purged the cache"
     assert get_similar(shop_user, current)[0]["resolution_note"] is None
 
-    operations.reopen(survivor, by=scenario.rae, reason="It came back")
-    operations.resolve(survivor, by=scenario.rae, anyway=True)
+    lifecycle.reopen(survivor, by=scenario.rae, reason="It came back")
+    lifecycle.resolve(survivor, by=scenario.rae, anyway=True)
     assert get_similar(scenario.rae, current)[0]["resolution_note"] is None

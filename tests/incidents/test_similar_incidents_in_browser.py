@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.incidents.factories import IncidentFactory
 
@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 def test_card_loads_and_fits_the_screen(settings, environment, ian):
     for note in ("Drained the queue", "Replayed the orders of trace " + "9f3c2ab" * 20, ""):
         past = IncidentFactory(environment=environment, title="Orders are stuck")
-        operations.resolve(past, by=ian, note=note)
+        lifecycle.resolve(past, by=ian, note=note)
     current = IncidentFactory(environment=environment, title="Orders are stuck again")
     with localhost_site(settings) as base_url, open_page(base_url) as page:
         sign_in_with_password(page, ian.email)

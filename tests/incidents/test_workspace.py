@@ -12,8 +12,8 @@ from apps.checklists.lifecycle import create_checklist
 from apps.dashboard.feed import LISTED_RUN_KINDS, REDUNDANT_KINDS
 from apps.dashboard.situation import Situation
 from apps.health.models import ProbeRound
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.page.sentences import SENTENCES
 from apps.incidents.timeline import notes
 from apps.notifications.events import NOTICE_DELIVERED, NOTICE_FAILED
@@ -81,7 +81,7 @@ def test_finished_run_is_one_row_and_names_its_target(scenario):
     step_event = scenario.incident.events.get(kind="rollback.step_succeeded")
     assert step_event.seq not in [row.seq for row in rows]
     assert step_event.seq in [entry.seq for entry in open_fold(browser, scenario.incident, fold)]
-    operations.resolve(scenario.incident, by=scenario.rae)
+    lifecycle.resolve(scenario.incident, by=scenario.rae)
     html = browser.get(scenario.incident.get_absolute_url()).text
     assert "Rolled back to v2.30.4" in html
     assert "Lasted" in html

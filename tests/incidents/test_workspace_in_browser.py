@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from apps.approvals.requests.ballot import Ballot
 from apps.checklists.lifecycle import create_checklist
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.incidents.impact.scope import add_environments
 from apps.incidents.timeline import notes
 from apps.rollbacks.engine import worker

@@ -19,7 +19,7 @@ from tests.instance.watching import SupervisorProcess, eventually, has_exited, w
 CHILD_NAMES = ("postgres", "valkey", "simulators", "web", "worker")
 GATED_SCRIPT = """
 import pathlib, sys
-from rollback_portal import start_gate
+from rollback_portal.instance import start_gate
 print("up", flush=True)
 start_gate.wait_for_release()
 pathlib.Path(sys.argv[1]).touch()

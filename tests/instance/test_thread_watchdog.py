@@ -10,7 +10,7 @@ from rollback_portal.instance.thread_watchdog import EXIT_OUT_OF_MEMORY, OUT_OF_
 
 SCRIPT_PRELUDE = """
 import os, sys, threading
-from rollback_portal import thread_watchdog
+from rollback_portal.instance import thread_watchdog
 
 class WithoutMemory(threading.Thread):
     def _bootstrap(self):  # the first code that a new thread runs

@@ -16,11 +16,11 @@ from django.db import connection
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.lifecycle import revisions
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
-from apps.rollbacks.models.runs import Plan, Rollback
+from apps.rollbacks.models import Plan, Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import create_live_deployment
@@ -133,8 +133,8 @@ class HistoryBuilder:
     def revision(self, slug: str) -> Revision:
         """Return the published revision of a playbook, creating it on first use."""
         if slug not in self.revisions:
-            draft = revisions.create_draft(self.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=slug))
-            revisions.publish(draft, by=SYSTEM, comment="For the test")
+            draft = lifecycle.create_draft(self.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=slug))
+            lifecycle.publish(draft, by=SYSTEM, comment="For the test")
             self.revisions[slug] = Revision.objects.get(pk=draft.pk)
         return self.revisions[slug]
 

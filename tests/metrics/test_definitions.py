@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.services import lifecycle
 from apps.detection.models import IncidentDetection
@@ -16,7 +16,7 @@ from apps.metrics.aggregation import select_cases
 from apps.metrics.definitions import METRICS_BY_NAME
 from apps.metrics.report import build_report
 from apps.metrics.selection import Selection, resolve_period
-from apps.rollbacks.models.runs import FollowUpStage
+from apps.rollbacks.models import FollowUpStage
 from apps.timeline.audit_log import SYSTEM
 
 MAY, JUNE = datetime(2026, 5, 12, 8, tzinfo=UTC), datetime(2026, 6, 3, 8, tzinfo=UTC)

@@ -8,15 +8,15 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
-from apps.deployments.models.services import Deployment, Environment
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
+from apps.deployments.models import Deployment, Environment
 from apps.detection.models import IncidentDetection
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.selection import Selection
 from apps.releases.tracking.live_release import mark_rolled_back
 from apps.rollbacks.api.log import get_log_queryset, serialize_log_row
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
 SINCE, UNTIL = date(2026, 5, 1), date(2026, 5, 28)  # four weeks

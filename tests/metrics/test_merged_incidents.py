@@ -2,8 +2,8 @@
 
 from datetime import UTC, date, datetime, timedelta
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.incidents.models import Incident
 from apps.metrics.report import build_report, get_incident_metrics
 from apps.metrics.selection import Selection
 

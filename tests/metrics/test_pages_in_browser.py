@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
-from apps.deployments.models.services import Service
-from apps.incidents.lifecycle import operations
+from apps.deployments.models import Service
+from apps.incidents import lifecycle
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import DeploymentFactory
 from tests.providers.support.generic_webhook import create_monitor, deliver
@@ -29,7 +29,7 @@ def page(settings, monkeypatch, ian):
 def long_history(environment, ian):
     for days_ago in range(20):
         DeploymentFactory(environment=environment, version=f"v1.{days_ago}.0", hours_ago=24 * days_ago + 1)
-        incident = operations.declare(
+        incident = lifecycle.declare(
             ian.organisation,
             by=ian,
             title=LONG_NAME,
@@ -37,7 +37,7 @@ def long_history(environment, ian):
             service=environment.service,
             environment=environment,
         )
-    operations.resolve(incident, by=ian, note="Recovered.", anyway=True)
+    lifecycle.resolve(incident, by=ian, note="Recovered.", anyway=True)
     Service.objects.update(name=LONG_NAME[: Service._meta.get_field("name").max_length])
 
 

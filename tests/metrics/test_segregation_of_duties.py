@@ -15,9 +15,9 @@ from django.utils import timezone
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Role
 from apps.approvals.rule_lifecycle import create_rule, retire_rule
-from apps.playbooks.lifecycle import revisions as playbooks
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.playbooks import lifecycle as playbooks
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
@@ -40,10 +40,10 @@ def approved_rollback(scenario: Scenario) -> Rollback:
     retire_rule(strict, by=ina)  # no approval needed: the other rule has the same approvers
     draft = playbooks.create_draft(scenario.organisation, by=scenario.cleo, content=ONLY_HOSTING)
     revision = playbooks.publish(draft, by=scenario.cleo, comment="For the test")
-    proposal_input, plan = proposing.prepare(
+    proposal_input, plan = proposals.prepare(
         scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={}
     )
-    return scenario.approve(proposing.propose(proposal_input, plan))
+    return scenario.approve(proposals.propose(proposal_input, plan))
 
 
 def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved_rollback: Rollback) -> None:

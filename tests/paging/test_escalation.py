@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, Rotation
 from apps.detection.detections import record_detection
 from apps.detection.models import PageRequest
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.paging import alert_paging
 from apps.paging.models import Page
 from apps.people.on_call.rotations import create_override

@@ -5,8 +5,8 @@ from importlib import import_module
 import pytest
 from django.db import connection
 
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import move
-from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.lifecycle.corrections import correct
 from apps.incidents.lifecycle.merging import merge
 from apps.notifications.delivery import MAX_ATTEMPTS

@@ -6,7 +6,7 @@ import pytest
 from django.urls import reverse
 
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.notifications.outbox import enqueue
 from apps.paging.pagerduty_incidents import get_reference, link_external_incident
 from apps.status_pages.updates.lifecycle import post_update
@@ -36,7 +36,7 @@ def test_updates_are_held_until_pagerduty_incident_is_linked(
     assert [entry["path"].rpartition("/")[2] for entry in requests] == ["notes", "notes", "status_updates"]
     assert "Only we know" not in str(requests[-1])
     # Resolving the incident resolves the linked one.
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     deliver()
     assert get_pagerduty_incident(provider_simulators)["status"] == "resolved"
     (linked_incident,) = api_client_for(ian).get(f"/incidents/{incident.pk}/linked-incidents").json()["items"]

@@ -11,7 +11,7 @@ from apps.accounts.models import Person, Rotation
 from apps.detection.detections import upsert_detection
 from apps.detection.models import Alert, PageRequest
 from apps.detection.verdicts import set_verdict
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle.merging import merge
 from apps.paging import alert_paging, lifecycle
 from apps.paging.models import Page

@@ -16,10 +16,10 @@ from django.db import connection
 from apps.core.exceptions import ApplicationError
 from apps.detection.models import Alert
 from apps.detection.verdicts import set_verdict
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import move
-from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.lifecycle.merging import merge
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
 from apps.paging.escalation import MAX_REPEATS

@@ -12,7 +12,7 @@ from apps.detection.detections import record_detection
 from apps.detection.models import Alert
 from apps.incidents.impact.scope_changes import move
 from apps.incidents.lifecycle.merging import merge
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.people.messages import enqueue_for_person
 from apps.paging import alert_paging, lifecycle

@@ -13,7 +13,7 @@ from django.test import Client
 
 from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, SEE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.people.roles.changes import create_role
 from apps.portal.navigation.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from apps.timeline.audit_log import SYSTEM

@@ -11,7 +11,7 @@ from django.db import connection
 
 from apps.accounts import grants, lifecycle, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignment, Substitute
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import Rule
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.people.roles import changes

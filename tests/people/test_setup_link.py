@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person, SetUpLink
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from tests.accounts.support.set_up import FORM, create_setup_path
 
 pytestmark = pytest.mark.django_db

@@ -7,7 +7,7 @@ from typing import Any
 import factory
 from factory.django import DjangoModelFactory
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
@@ -26,5 +26,5 @@ class RevisionFactory(DjangoModelFactory):
     @classmethod
     def _create(cls, model: type[Revision], *args: Any, **kwargs: Any) -> Revision:
         published = kwargs.pop("published", False)
-        revision = revisions.create_draft(kwargs.pop("organisation"), by=SYSTEM, content=kwargs.pop("content"))
-        return revisions.publish(revision, by=SYSTEM, comment="For a test.") if published else revision
+        revision = lifecycle.create_draft(kwargs.pop("organisation"), by=SYSTEM, content=kwargs.pop("content"))
+        return lifecycle.publish(revision, by=SYSTEM, comment="For a test.") if published else revision

@@ -6,7 +6,7 @@ from apps.playbooks import library
 from apps.playbooks.definition.vocabulary import PlaybookKind
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.library import has_rollback_playbook
-from apps.playbooks.lifecycle.revisions import publish_built_in
+from apps.playbooks.lifecycle import publish_built_in
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import load_built_in, publish_applicable
 from apps.timeline.audit_log import SYSTEM

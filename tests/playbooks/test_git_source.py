@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from django.db import connection
 
+from apps.playbooks import lifecycle
 from apps.playbooks.git import push
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.models import GitSource, Revision
 from apps.timeline.models import Event
 from tests.playbooks.conftest import api_client_for, browser_for
@@ -36,7 +36,7 @@ def test_source_is_linked_on_the_page_in_the_editor_and_in_the_api(rae, ivo):
         html = browser_for(rae).get(url).content.decode()
         assert (f'href="{FILE_URL}"' in html, "<web>" in html) == (True, False)
     assert "s3cret" not in str(list(Event.objects.values_list("text", "details")))
-    revisions.revise(Revision.objects.get(), by=rae, content=CONTENT + "# Edited\n", edits=0)
+    lifecycle.revise(Revision.objects.get(), by=rae, content=CONTENT + "# Edited\n", edits=0)
     assert client.get("/api/v1/playbooks").json()["items"][0]["source"]["edited_in_portal"]
     assert browser_for(ivo).get(PAGE_URL).context["is_ahead_of_source"]
 
@@ -84,7 +84,7 @@ def test_edit_made_after_validation_is_detected_under_the_lock(rae, ivo, monkeyp
     lock_playbooks = push._lock_playbooks
 
     def edit_then_lock(*args):
-        revisions.revise(Revision.objects.get(), by=rae, content=CONTENT + "# Browser\n", edits=0)
+        lifecycle.revise(Revision.objects.get(), by=rae, content=CONTENT + "# Browser\n", edits=0)
         lock_playbooks(*args)
 
     monkeypatch.setattr(push, "_lock_playbooks", edit_then_lock)

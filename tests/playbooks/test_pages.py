@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.shipped import load_built_in
 from tests.editor_pages import EditorPage
@@ -52,7 +52,7 @@ def test_empty_list_shows_placeholder(rae):
     "content", [FULL_PLAYBOOK, MINIMAL_PLAYBOOK, *(playbook.text for playbook in load_built_in())], ids=extract_slug
 )
 def test_every_playbook_can_be_shown_edited_and_compared(mavericks, rae, content):
-    revision = revisions.create_draft(mavericks, by=rae, content=content)
+    revision = lifecycle.create_draft(mavericks, by=rae, content=content)
     client = browser_for(rae)
     playbook_url = f"/playbooks/{revision.playbook.slug}"
     for url in (f"{playbook_url}/", f"{playbook_url}/draft/", f"{playbook_url}/revisions/1/"):
@@ -144,7 +144,7 @@ def test_playbook_text_is_escaped(mavericks, rae):
     content = MINIMAL_PLAYBOOK.replace("Portal release rollback", "<script>alert(1)</script>").replace(
         "Tell the", "<b>Tell</b>"
     )
-    revisions.create_draft(mavericks, by=rae, content=content)
+    lifecycle.create_draft(mavericks, by=rae, content=content)
     client = browser_for(rae)
     for url in (f"{PLAYBOOK_URL}/", f"{PLAYBOOK_URL}/draft/", f"{PLAYBOOK_URL}/revisions/1/", "/playbooks/"):
         html = client.get(url).content.decode()

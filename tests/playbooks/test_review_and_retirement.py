@@ -10,9 +10,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import review, revisions, upkeep
+from apps.playbooks.lifecycle import review, upkeep
 from apps.playbooks.models import Playbook
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
@@ -33,13 +33,13 @@ def tess(mavericks: Any) -> Person:
 @pytest.fixture
 def published_playbook(mavericks: Any, rae: Person) -> Playbook:
     """Return a published playbook without reviewers."""
-    return revisions.publish(
-        revisions.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK), by=rae, comment="First"
+    return lifecycle.publish(
+        lifecycle.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK), by=rae, comment="First"
     ).playbook
 
 
 def test_publication_waits_for_reviewer_approval(mavericks: Any, rae: Person, tess: Person) -> None:
-    draft = revisions.publish(revisions.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First")
+    draft = lifecycle.publish(lifecycle.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First")
     assert draft.state == "draft"
     # The reviewer requests changes.
     cast_review_vote(draft, tess, "reject", "Name the cache in step 3.")
@@ -48,7 +48,7 @@ def test_publication_waits_for_reviewer_approval(mavericks: Any, rae: Person, te
     assert "Tess requested changes." in html
     assert "Name the cache in step 3." in html
     # The author resubmits and the reviewer approves.
-    revisions.publish(draft, by=rae, comment="Named it")
+    lifecycle.publish(draft, by=rae, comment="Named it")
     assert review.find_rejecting_vote(draft) is None
     cast_review_vote(draft, tess, "approve")
     assert (draft.state, draft.published_by) == ("published", rae)
@@ -58,13 +58,13 @@ def test_publication_waits_for_reviewer_approval(mavericks: Any, rae: Person, te
 
 
 def test_draft_cannot_bypass_reviewers_of_published_revision(mavericks: Any, rae: Person, tess: Person) -> None:
-    first_revision = revisions.publish(
-        revisions.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First"
+    first_revision = lifecycle.publish(
+        lifecycle.create_draft(mavericks, by=rae, content=REVIEWED), by=rae, comment="First"
     )
     cast_review_vote(first_revision, tess, "approve")
     # The new draft names no reviewers, but those of the published revision must still approve it.
-    second_revision = revisions.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK)
-    assert revisions.publish(second_revision, by=rae, comment="Alone").state == "draft"
+    second_revision = lifecycle.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK)
+    assert lifecycle.publish(second_revision, by=rae, comment="Alone").state == "draft"
 
 
 def test_production_use_brings_next_review_forward(published_playbook: Playbook) -> None:

@@ -9,10 +9,10 @@ import pytest
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person
+from apps.playbooks import lifecycle
 from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_document
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.lifecycle.publication import Justifications, JustificationsMissingError
 from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import Revision
@@ -34,7 +34,7 @@ REVISED_PLAYBOOK = SHOP_PLAYBOOK.replace("steps:", "summary: For the shop.\nstep
 
 
 def create_draft(organisation: Organisation, by: Person, content: str = SHOP_PLAYBOOK) -> Revision:
-    return revisions.create_draft(organisation, by=by, content=content)
+    return lifecycle.create_draft(organisation, by=by, content=content)
 
 
 def get_reasons(revision: Revision) -> list[tuple[str, str, str]]:
@@ -78,7 +78,7 @@ def test_warnings_with_same_code_and_path_have_different_keys() -> None:
 
 def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None:
     revision = create_draft(mavericks, rae)
-    revisions.publish(revision, by=rae, comment="A first one.")
+    lifecycle.publish(revision, by=rae, comment="A first one.")
     # The draft's two warnings: no approval is required, and "<time>" is not filled in.
     assert get_reasons(revision) == [
         ("nobody_agrees", "A first one.", "Rae"),
@@ -89,15 +89,15 @@ def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None
 def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae: Person) -> None:
     # A reason for one warning by its code, and a default reason for the rest.
     initial_reasons = Justifications({"nobody_agrees": "It only looks."}, "A template.")
-    revisions.publish(create_draft(mavericks, rae), by=rae, comment="One.", justifications=initial_reasons)
+    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", justifications=initial_reasons)
     # The warnings are unchanged, so their justifications carry over.
     second_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK)
-    revisions.publish(second_draft, by=rae, comment="Two.", justifications=Justifications())
+    lifecycle.publish(second_draft, by=rae, comment="Two.", justifications=Justifications())
     assert [reason for _, reason, _ in get_reasons(second_draft)] == ["It only looks.", "A template."]
     # Changing the flagged text produces a new warning, which needs its own justification.
     third_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK.replace("<time>", "<noon or so>"))
     with pytest.raises(JustificationsMissingError) as exc_info:
-        revisions.publish(third_draft, by=rae, comment="Three.", justifications=Justifications())
+        lifecycle.publish(third_draft, by=rae, comment="Three.", justifications=Justifications())
     assert [finding["code"] for finding in exc_info.value.extra["findings"]] == ["looks_unresolved"]
     third_draft.refresh_from_db()
     assert third_draft.state == "draft"
@@ -133,7 +133,7 @@ def test_page_requires_description_that_justifies_remaining_warnings(mavericks: 
 
 
 def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisation, rae: Person) -> None:
-    revisions.publish(create_draft(mavericks, rae), by=rae, comment="One.")
+    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.")
     client = browser_for(rae)
     form_data = {
         "content": SHOP_PLAYBOOK.replace("<time>", "<noon>"),

@@ -19,7 +19,7 @@ import pytest
 from apps.portal.monitoring import worker_watchdog
 from apps.rollbacks.engine import self_test, worker
 from apps.rollbacks.lease import lease
-from apps.rollbacks.models.runs import Worker
+from apps.rollbacks.models import Worker
 from rollback_portal.instance import liveness
 from rollback_portal.instance.data_dir import ROOT
 from tests.instance.driver import LIVENESS_SCRIPT

@@ -18,7 +18,7 @@ from apps.checks.models import Probe
 from apps.portal.http import request_handling
 from apps.portal.http.server_errors import SERVER_ERRORS
 from apps.portal.monitoring.json_logging import JsonFormatter
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.deployments.factories import EnvironmentFactory
 from tests.instance.support.metrics import TOKEN, get_metrics
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario

@@ -18,12 +18,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from apps.accounts.models import Organisation
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.models.services import Freeze
+from apps.deployments.models import Freeze
 from apps.portal.http import errors, server_errors
 from apps.portal.monitoring import disk, doctor, health
 from apps.rollbacks.engine import restore_guard, self_test, worker
 from apps.rollbacks.lease import lease
-from apps.rollbacks.models.runs import Worker
+from apps.rollbacks.models import Worker
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.instance.support.metrics import TOKEN, get_metrics

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
@@ -36,5 +36,5 @@ def tom(environment):
 def incident(environment, ian):
     started_at = timezone.now() - timedelta(minutes=9)
     declared = IncidentFactory(environment=environment, by=ian, started_at=started_at, affected_users_percent=65)
-    operations.resolve(declared, by=ian)
+    lifecycle.resolve(declared, by=ian)
     return Incident.objects.with_related().select_related("organisation").get(pk=declared.pk)

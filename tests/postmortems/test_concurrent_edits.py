@@ -7,8 +7,8 @@ import random
 import pytest
 from django.test import Client
 
+from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import corrections, merging
-from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.timeline import notes
 from apps.postmortems import follow_ups, lifecycle, timeline_selection
 from apps.postmortems.history import IncidentHistory

@@ -13,9 +13,9 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.services import archiving, renaming
 from apps.detection.models import IncidentDetection
 from apps.detection.verdicts import set_verdict
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope_changes
 from apps.incidents.lifecycle import corrections, merging
-from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.timeline import notes
 from apps.people.users.erasure import erase
 from apps.postmortems import follow_ups, lifecycle, staleness

@@ -15,7 +15,7 @@ from django.test import Client
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.core.clock import database_now
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.incidents.follow_ups.commitments import list_follow_ups
 from apps.notifications.models import Notification
 from apps.postmortems import follow_ups, lifecycle, tracked_tasks
@@ -115,8 +115,7 @@ def test_polling_detects_closed_issue(slug, task, provider_simulators):
     assert tracked_tasks.poll_due_issues() == 0, "each issue is polled at most once every ten minutes"
     # Bypass that rate limit.
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("apps.accounts.authentication.attempt_counter.get_attempt_count", lambda key: 0)
-        patch.setattr("apps.accounts.authentication.attempt_counter.count_attempt", lambda key, window: 1)
+        patch.setattr(tracked_tasks, "claim_first_attempt", lambda key, window: True)
         assert tracked_tasks.poll_due_issues() == 1
     task.refresh_from_db()
     assert task.state == "not_applicable"

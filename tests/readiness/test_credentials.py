@@ -9,7 +9,7 @@ from django.db.models import F
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers import events
 from apps.providers.connections import checking
 from apps.providers.connections import lifecycle as connections

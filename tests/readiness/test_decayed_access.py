@@ -4,8 +4,8 @@ from datetime import timedelta
 
 from django.db.models import F
 
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 from apps.readiness import checking

@@ -7,13 +7,13 @@ import pytest
 from django.utils import timezone
 
 from apps.approvals.models import Rule
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
 from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
 from apps.readiness.results import CheckName
 from apps.releases.tracking import host
-from apps.rollbacks.models.runs import Plan
+from apps.rollbacks.models import Plan
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory

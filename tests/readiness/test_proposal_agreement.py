@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.accounts.permissions.checks import clear_permission_cache
+from apps.accounts.permissions import clear_permission_cache
 from apps.approvals.models import Rule
 from apps.core.exceptions import ApplicationError
 from apps.readiness.evaluation import evaluate

@@ -6,7 +6,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.databases import reading
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext

@@ -3,7 +3,7 @@
 import pytest
 
 from apps.approvals.rule_lifecycle import create_rule
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.readiness.evaluation import evaluate
 from apps.timeline.audit_log import SYSTEM

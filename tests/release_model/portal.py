@@ -11,12 +11,12 @@ from django.test import Client
 from apps.approvals.requests.votes import list_statements
 from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import list_periodic_tasks
-from apps.deployments.models.services import Deployment, Environment
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks import lifecycle as playbooks
 from apps.releases.targets.candidates import resolve_target
 from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.timeline.models import Event
 from tests.release_model.hosts.kubernetes import KubernetesLatest
 from tests.release_model.journal import Build, Registration

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Environment, Pin
+from apps.deployments.models import Environment, Pin
 from apps.drills.models import Drill
 from apps.drills.unattended import results, starting
 from apps.releases.identity.release_identity import has_same_build

@@ -8,9 +8,9 @@ from importlib import import_module
 import pytest
 from django.db import connection
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import ForbiddenError
-from apps.deployments.models.services import Deployment, Environment, Release
+from apps.deployments.models import Deployment, Environment, Release
 from apps.releases import still_running
 from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
 from apps.releases.identity.linking import link_pending_deployments

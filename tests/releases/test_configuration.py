@@ -10,7 +10,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.detection.failed_verifications import VerificationFailure
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit

@@ -1,8 +1,8 @@
 """The deployment gate that pipelines query."""
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.models import Playbook
 from apps.readiness import deploy_gate
@@ -57,10 +57,10 @@ def test_destructive_migration_requires_down_instructions(production: Environmen
 
 def test_only_release_freeze_blocks_gate(production: Environment, ivo: Person, monkeypatch) -> None:
     stub_playbooks(monkeypatch, "portal-release-rollback")
-    lifecycle.start_freeze(ivo.organisation, by=ivo, stops="rollbacks", scope="organisation", reason="Look first")
+    start_freeze(ivo.organisation, by=ivo, stops="rollbacks", scope="organisation", reason="Look first")
     assert check_gate(production).passes
 
-    lifecycle.start_freeze(
+    start_freeze(
         ivo.organisation,
         by=ivo,
         stops="deployments",

@@ -6,7 +6,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live

@@ -16,7 +16,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment, Release
+from apps.deployments.models import Deployment, Environment, Release
 from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
 from apps.releases.identity.linking import link_pending_deployments
 from apps.releases.targets.candidates import resolve_target

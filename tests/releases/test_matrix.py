@@ -10,7 +10,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.deployments.models.services import Deployment, Environment, Pin
+from apps.deployments.models import Deployment, Environment, Pin
 from apps.people.roles import changes
 from apps.releases.marking import mark_unfit
 from apps.releases.matrix import MAX_RECENT_RELEASES, build_matrix

@@ -6,7 +6,7 @@ import pytest
 from django.db import IntegrityError, transaction
 from django.urls import reverse
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import archiving, lifecycle
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.reverification import verify_again

@@ -8,10 +8,10 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.handlers import get_facts
 from apps.core.exceptions import ForbiddenError
-from apps.deployments.models.services import Environment
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.readiness import deploy_gate
 from apps.releases.tracking.live_release import record_went_live
@@ -134,21 +134,19 @@ def test_rule_sets_required_approvers(pinned: Environment, ivo: Person, tess: Pe
 
 def test_deployment_freeze_blocks_approved_redeployment(pinned: Environment, ivo: Person, tess: Person) -> None:
     cast_vote(request_redeploy(pinned, ivo), tess)
-    lifecycle.start_freeze(
-        ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The cause is not known"
-    )
+    start_freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The cause is not known")
     assert not gate_passes(pinned)
 
 
 @pytest.mark.parametrize("holds", [True, False])
 def test_approvers_see_whether_the_release_needs_a_roll_forward(pinned, ivo, tess, holds) -> None:
     pinned.pins.update(holds=holds)
-    facts = {fact.label: fact.text for fact in questions.get_facts(request_redeploy(pinned, ivo))}
+    facts = {fact.label: fact.text for fact in get_facts(request_redeploy(pinned, ivo))}
     assert ("rolls forward" in facts["Effect of approval"]) is holds
 
 
 def test_approvers_see_root_cause_and_evidence(pinned: Environment, ivo: Person, tess: Person) -> None:
-    facts = {fact.label: fact.text for fact in questions.get_facts(request_redeploy(pinned, ivo))}
+    facts = {fact.label: fact.text for fact in get_facts(request_redeploy(pinned, ivo))}
     assert facts["Root cause"] == CAUSE["root_cause"]
     assert facts["Changes and tests"] == CAUSE["evidence"]
     assert facts["Rolled back to"] == "v1 in portal production"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.releases.tracking.merging import merge_deployments

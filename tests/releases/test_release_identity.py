@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.releases.identity.names import parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from tests.deployments.factories import DeploymentFactory

@@ -6,7 +6,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.targets.candidates import list_targets, resolve_target

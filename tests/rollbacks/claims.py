@@ -12,7 +12,7 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from apps.accounts.models import Person
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import consume_events
 from rollback_portal.simulators import Simulators
 from tests.playbooks.conftest import api_client_for

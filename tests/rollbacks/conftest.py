@@ -12,15 +12,14 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.deployments.models import Deployment, Environment
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Revision
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop, worker
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import HANDLERS
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -89,7 +88,7 @@ class Scenario:
     def propose(self, text: str = PLAYBOOK, target: Deployment | None = None, **inputs: Any) -> Rollback:
         """Propose a rollback as rae."""
         revision = self.publish(text)
-        proposal_input, draft = proposing.prepare(
+        proposal_input, draft = proposals.prepare(
             self.incident,
             by=self.rae,
             revision=revision,
@@ -97,7 +96,7 @@ class Scenario:
             inputs=inputs,
             reason="Chosen by the test",
         )
-        return proposing.propose(proposal_input, draft)
+        return proposals.propose(proposal_input, draft)
 
     def start(self, rollback: Rollback) -> Rollback:
         """Start a rollback that needs only rae's own approval."""

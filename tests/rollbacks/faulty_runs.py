@@ -5,11 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.models import Revision
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from tests.db_triggers import constraints_disabled
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
@@ -83,8 +82,8 @@ def publish_playbook(scenario: Scenario, class_name: str) -> Revision:
 def run_into_fault(scenario: Scenario, revision: Revision, class_name: str, fault: str, max_attempts: int) -> Rollback:
     """Run the playbook until the fault stops it. For "cancelled", cancel it after the first attempt of step 2."""
     rollback = scenario.approve(
-        proposing.propose(
-            *proposing.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
+        proposals.propose(
+            *proposals.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
         )
     )
     with constraints_disabled():

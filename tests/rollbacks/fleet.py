@@ -11,16 +11,15 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Revision
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.groups import coordinator, proposals
 from apps.rollbacks.groups import lifecycle as groups
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment

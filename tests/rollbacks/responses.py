@@ -8,7 +8,7 @@ from typing import Any
 from ninja.responses import NinjaJSONEncoder
 
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 
 def serialize_rollback(rollback: Rollback) -> dict[str, Any]:

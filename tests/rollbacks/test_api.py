@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 

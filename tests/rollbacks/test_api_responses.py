@@ -9,7 +9,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.portal.api.root import api
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Scenario

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.approvals.requests.reminders import remind_approvers
 from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback, Worker
+from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

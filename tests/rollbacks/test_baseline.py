@@ -11,13 +11,12 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules import variants
 from apps.approvals.rules.slots import expand_slots
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import lifecycle as services
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Revision
 from apps.providers.connections import lifecycle as connections
-from apps.rollbacks import lifecycle
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
@@ -50,11 +49,11 @@ def prepare(scenario, incident=None, revision=None):
     incident = incident or scenario.incident
     revision = revision or Revision.objects.filter(playbook__slug="purge").latest("number")
     target = incident.environment.deployments.earliest("deployed_at")
-    return proposing.prepare(incident, by=scenario.rae, revision=revision, target=target, inputs={})
+    return proposals.prepare(incident, by=scenario.rae, revision=revision, target=target, inputs={})
 
 
 def propose(scenario, **options):
-    return proposing.propose(*prepare(scenario, **options))
+    return proposals.propose(*prepare(scenario, **options))
 
 
 def get_cache(environment):

@@ -27,22 +27,22 @@ from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.demo import practice_environment, seed
 from apps.demo.teams import TEAMS
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import lifecycle
 from apps.drills import lifecycle as drills
 from apps.drills.models import Drill
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import load_built_in
 from apps.providers.models import Connection
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as run_lifecycle
+from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lifecycle import vote_on_run
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
@@ -121,8 +121,8 @@ def propose(case: PlaybookCase, environment: Environment) -> Rollback:
     )
     revision = Playbook.objects.get(organisation=environment.organisation, slug=case.playbook).published
     target = resolve_target(environment, case.target, before=incident.started_at)
-    proposal_input, draft = proposing.prepare(incident, by=person, revision=revision, target=target, inputs=case.inputs)
-    rollback = proposing.propose(proposal_input, draft)
+    proposal_input, draft = proposals.prepare(incident, by=person, revision=revision, target=target, inputs=case.inputs)
+    rollback = proposals.propose(proposal_input, draft)
     if draft.policy_decision.needs_no_approval and rollback.state == "awaiting_approval":
         vote_on_run(
             rollback, Ballot("approve", rollback.plan_hash, accepts=draft.losses, confirm=draft.confirm), by=person
@@ -270,8 +270,8 @@ def test_demo_drill_runs_on_staging_without_affecting_production(world: Simulato
         manual_steps={"Wait for detection": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])},
     )
     target = resolve_target(staging, case.target, before=drill.incident.started_at)
-    rollback = proposing.propose(
-        *proposing.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
+    rollback = proposals.propose(
+        *proposals.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
     )
     approve_all(rollback.approval_request)
     assert run_to_completion(rollback, case, world).state == "succeeded"

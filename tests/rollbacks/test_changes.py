@@ -6,13 +6,13 @@ import re
 
 import pytest
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.runs.run_messages import format_ended_message
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE
 from apps.metrics.selection import Selection
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.status_pages.updates.fact_check import list_data_losses
 from rollback_portal.client.watching import run_lines
 from tests.accounts.conftest import sign_in

@@ -9,12 +9,11 @@ from django.core.management import CommandError, call_command
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import freeze_all, start_freeze
 from apps.providers.models import Connection
+from apps.rollbacks import proposals
 from apps.rollbacks.contract_checks.session import ContractSession
 from apps.rollbacks.lifecycle import vote_on_run
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Finding
@@ -65,7 +64,7 @@ def list_details(kind: str, name: str) -> list[Any]:
 
 
 def freeze_organisation(person: Person, stops: str = "rollbacks") -> None:
-    lifecycle.start_freeze(person.organisation, by=SYSTEM, stops=stops, scope="organisation", reason="Investigating")
+    start_freeze(person.organisation, by=SYSTEM, stops=stops, scope="organisation", reason="Investigating")
 
 
 def test_checks_are_read_only_by_default(connection, admin, driver):
@@ -113,7 +112,7 @@ def test_production_connection_and_its_account_are_refused(connection, admin, dr
 def test_freeze_blocks_the_rollback(connection, admin, driver, scope):
     if scope == "same account":
         staging = create_hosted_environment(admin.organisation, driver, name="staging", kind="staging")
-        lifecycle.start_freeze(
+        start_freeze(
             admin.organisation, by=SYSTEM, stops="rollbacks", scope="service", service=staging.service, reason="Test"
         )
     elif scope == "global":
@@ -141,7 +140,7 @@ def test_active_rollback_of_the_project_blocks_the_checks(connection, admin, dri
     approver = PersonFactory(organisation=admin.organisation, roles=["technical-lead"])
     revision, target = get_shipped_revision(admin.organisation, "instant-rollback"), staging.deployments.get(good=True)
     incident = declare_incident(staging, commander)
-    run = proposing.propose(*proposing.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
+    run = proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
     vote_on_run(run, Ballot("approve", run.plan_hash, accepts=list_statements(run.approval_request)), by=approver)
     with pytest.raises(CommandError, match=run.reference):
         run_command(connection, admin, "--roll-back", "--yes")

@@ -6,19 +6,18 @@ import pytest
 from django.urls import reverse
 
 from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.lifecycle import StaleRequestError
+from apps.approvals.requests.votes import StaleRequestError
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.environment_status import list_statuses
 from apps.incidents.lifecycle import merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.groups.proposals import MemberRequest
-from apps.rollbacks.proposals import proposing
 from tests.deployments.conftest import make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.factories import IncidentFactory
@@ -40,7 +39,7 @@ def test_plan_cannot_be_approved_once_its_target_has_a_verdict(scenario: Scenari
     with pytest.raises(StaleRequestError, match=outcome):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.ava)
     with pytest.raises(ApplicationError, match=outcome):
-        proposing.prepare_replan(rollback, by=scenario.rae)
+        proposals.prepare_replan(rollback, by=scenario.rae)
 
     mark_good(in_eu, by=scenario.rae, reason="A false alarm")
     assert scenario.approve(rollback).state == "queued"

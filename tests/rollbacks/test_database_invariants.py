@@ -16,7 +16,7 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Attempt, Plan, Rollback, Step
+from apps.rollbacks.models import Attempt, Plan, Rollback, Step
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.rollbacks.support.start_races import force_state
@@ -185,7 +185,7 @@ def test_in_flight_attempt_cannot_jump_to_reconciled(running_rollback: Rollback)
 
 
 def test_freeze_blocks_next_intent(scenario: Any, running_rollback: Rollback) -> None:
-    freezes.freeze(
+    freezes.start_freeze(
         scenario.organisation,
         by=SYSTEM,
         stops="rollbacks",

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.assistants import read_tools
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import run_messages

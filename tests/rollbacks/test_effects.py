@@ -2,7 +2,7 @@
 
 from django.urls import reverse
 
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
 from tests.accounts.conftest import sign_in
 from tests.playbooks.conftest import api_client_for

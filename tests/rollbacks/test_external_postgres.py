@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 from django.db import connection
 
-from apps.deployments.models.services import Freeze
+from apps.deployments.models import Freeze
 from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.anchors import writer
 from apps.web.search.query import parse_query
 from apps.web.search.registry import ResultKind, search

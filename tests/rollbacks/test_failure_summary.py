@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.communications.runs.run_messages import build_stopped_message
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.failure_summary import load_summary
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.client.watching import run_lines
 from tests.accounts.conftest import sign_in
 from tests.html import compact_html

@@ -5,9 +5,8 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import database_now, frozen_at
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.services import EnvironmentConnection
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import EnvironmentConnection, ScheduleInput
 from apps.readiness.deploy_gate import check_no_freeze
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -34,7 +33,7 @@ steps:
 
 def schedule_freeze(person):
     schedule = ScheduleInput(ends_at=database_now() + timedelta(days=1))
-    lifecycle.start_freeze(
+    start_freeze(
         person.organisation, by=person, stops="deployments", scope="organisation", reason="Weekend", schedule=schedule
     )
 

@@ -8,13 +8,13 @@ import pytest
 
 from apps.core.clock import database_now, frozen_at
 from apps.deployments.freezes import lifting
-from apps.deployments.freezes.lifecycle import freeze as create_freeze
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.services import Freeze, FreezeSwitch
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.freezes.lifecycle import start_freeze as create_freeze
+from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
 from apps.deployments.services import lifecycle as services
 from apps.readiness.deploy_gate import check_no_freeze, evaluate_gate
 from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
@@ -27,7 +27,7 @@ FROZEN_MESSAGE = "targets resources used by portal production, and portal produc
 
 def freeze_production(scenario: Scenario, stops: str = "rollbacks") -> Freeze:
     """Freeze production as rae."""
-    return services.start_freeze(
+    return start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops=stops,
@@ -69,7 +69,7 @@ def test_staging_freeze_blocks_production_only_on_shared_resources(scenario: Sce
         scenario, ConnectionFactory(organisation=scenario.organisation, settings={"project_id": "prj_own"})
     )
     services.change_environment(other_environment, by=SYSTEM, connections={"cache": shared_connection})
-    services.start_freeze(
+    start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="rollbacks",

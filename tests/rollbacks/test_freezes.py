@@ -16,16 +16,15 @@ from django.db import connection
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.requests import lifecycle
+from apps.approvals.requests.handlers import get_facts
 from apps.core.clock import database_now
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.services import Freeze, FreezeSwitch
+from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
 from apps.readiness.deploy_gate import check_no_freeze
 from apps.rollbacks import incident_progress
 from apps.rollbacks.engine import loop, worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -47,7 +46,7 @@ def second_operator(scenario: Scenario) -> Person:
 def frozen_rollback(scenario: Scenario) -> Rollback:
     """An approved run blocked by a freeze on its environment."""
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    freezes.freeze(
+    freezes.start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="rollbacks",
@@ -78,7 +77,7 @@ def test_freezes_page_shows_author_and_blocked_runs(
     # A request to lift the freeze tells the approver which runs will resume.
     reason = "Legal agrees. " * 30 + "But only for today."  # longer than `rule_reason`
     approval_request = lifting.request_lift(Freeze.objects.get(), by=scenario.rae, reason=reason)
-    facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
+    facts = {fact.label: fact.text for fact in get_facts(approval_request)}
     assert facts["Effect of lifting"].startswith(f"Resumes immediately: {frozen_rollback.reference}")
     approval_requests = make_api_client(second_operator).get("/api/v1/approvals").json()["items"]
     assert {"label": "Reason for lifting", "text": reason} in approval_requests[0]["facts"]
@@ -111,9 +110,11 @@ def test_run_blocked_by_another_freeze_does_not_resume(
     scenario: Scenario, frozen_rollback: Rollback, second_operator: Person
 ) -> None:
     environment_freeze = Freeze.objects.get()
-    freezes.freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it")
+    freezes.start_freeze(
+        scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it"
+    )
     approval_request = lifting.request_lift(environment_freeze, by=scenario.rae, reason="Legal agrees")
-    facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
+    facts = {fact.label: fact.text for fact in get_facts(approval_request)}
     assert "No runs will resume automatically." in facts["Effect of lifting"]
     assert f"Does not resume: {frozen_rollback.reference}" in facts["Effect of lifting"]
     assert "Also blocked by another freeze." in sign_in(scenario.rae).get("/freezes/").content.decode()
@@ -191,7 +192,7 @@ def test_scheduled_freeze_blocks_neither_a_rollback_nor_its_pipeline(scenario: S
         return bool(check_no_freeze(scenario.environment.service, scenario.environment, version, ""))
 
     schedule = ScheduleInput(ends_at=database_now() + timedelta(days=1))
-    freezes.freeze(
+    freezes.start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="deployments",

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.factories import TokenFactory
 from tests.accounts.live_server import run_server
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

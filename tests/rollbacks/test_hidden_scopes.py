@@ -9,18 +9,17 @@ from django.urls import reverse
 
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import get_visibility
 from apps.checklists.models import Item
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.core.exceptions import ForbiddenError
+from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import corrections, merging
-from apps.incidents.lifecycle import operations as incidents
 from apps.people.roles.changes import create_role, set_grant
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.checklists import open_checklist
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -40,7 +39,7 @@ def create_user(fleet, environment, permission_codes):
 def propose_alone(fleet, environment):
     target = environment.deployments.filter(good=True).latest("deployed_at")
     options = {"revision": fleet.revision, "target": target, "inputs": {}, "environment": environment}
-    return proposing.propose(*proposing.prepare(fleet.incident, by=fleet.rae, **options))
+    return proposals.propose(*proposals.prepare(fleet.incident, by=fleet.rae, **options))
 
 
 def mark_target_as_bad(fleet, run):

@@ -1,7 +1,7 @@
 """The list of rollbacks and pending approvals."""
 
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.services import lifecycle as deployments
+from apps.deployments.freezes.lifting import request_lift
 from tests.accounts.conftest import sign_in
 
 
@@ -16,7 +16,7 @@ def test_rollback_is_listed_once_and_marked_for_its_approvers(scenario):
 
 def test_other_approval_requests_are_listed_unless_filtered(scenario):
     freeze = freeze_all(scenario.rae.organisation, by=scenario.rae, stops="deployments", reason="Audit")
-    lift_request = deployments.request_lift(freeze, by=scenario.rae, reason="The audit is over")
+    lift_request = request_lift(freeze, by=scenario.rae, reason="The audit is over")
     browser = sign_in(scenario.rae)
     assert [row.id for row in browser.get("/rollbacks/").context["rows"]] == [lift_request.pk]
     assert browser.get("/rollbacks/?state=failed").context["rows"] == []

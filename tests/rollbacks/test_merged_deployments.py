@@ -4,14 +4,14 @@ import hashlib
 
 from django.db import transaction
 
-from apps.deployments.models.services import Deployment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment
+from apps.incidents.models import Incident
 from apps.releases.targets.identifiers import get_by_identifier
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.merged_deployments import store_second_row

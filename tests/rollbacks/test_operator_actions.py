@@ -12,13 +12,15 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.handlers import get_facts
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.approvals.rules.slots import expand_slots
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.outcomes.step_outcomes import InFlightRequest, OutcomeSummary, format_ranges, summarise_outcomes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -80,12 +82,12 @@ def test_retry_of_unverifiable_call_needs_second_approver(
 
 def test_retry_voids_open_requests_for_step(scenario: Scenario, stuck_rollback: Rollback) -> None:
     approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done manually")
-    assert approval_request in questions.list_awaiting_vote(scenario.ava)
+    assert approval_request in list_awaiting_vote(scenario.ava)
     deploy_externally(scenario, "v2.31.0")
     requests.retry(stuck_rollback, 1, by=scenario.rae, reason="Production matches the plan again")
     approval_request.refresh_from_db()
     assert approval_request.state == "void"
-    assert questions.list_awaiting_vote(scenario.ava) == []
+    assert list_awaiting_vote(scenario.ava) == []
     with raises_code("decided"):
         approve(approval_request, scenario.ava)
     assert scenario.run(stuck_rollback).state == "succeeded"
@@ -97,9 +99,9 @@ def test_cancellation_voids_open_step_requests(
     approval_request = requests.request_adoption(
         stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="The dashboard"
     )
-    assert approval_request in questions.list_awaiting_vote(second_operator)
+    assert approval_request in list_awaiting_vote(second_operator)
     lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out")
-    assert questions.list_awaiting_vote(second_operator) == []
+    assert list_awaiting_vote(second_operator) == []
     assert scenario.run(stuck_rollback).state == "cancelled"
     voided_event = Event.objects.get(kind="question.voided", subject_id=str(approval_request.pk))
     assert f"{stuck_rollback.reference} was cancelled" in voided_event.text
@@ -173,7 +175,7 @@ def test_adoption_stores_reason_evidence_and_observed_state(
     approval_request = requests.request_adoption(
         stuck_rollback, 1, by=scenario.rae, reason="Moved manually", evidence="Dashboard", observations=observed_state
     )
-    facts = {fact.label: fact.text for fact in questions.get_facts(approval_request)}
+    facts = {fact.label: fact.text for fact in get_facts(approval_request)}
     assert facts["Reason"] == "Moved manually."
     assert facts["Evidence"] == "Dashboard."
     assert "Vercel" in facts["State when requested"]

@@ -10,11 +10,10 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.dashboard.situation import Situation
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.environment_status import list_statuses
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.models import Incident
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approval_rules import evaluate_for_run
-from apps.rollbacks.proposals import proposing
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.stage import api_client_for, browser_for
 from tests.incidents.support.scope import create_member
@@ -39,7 +38,7 @@ def test_moving_keeps_the_runs_environment_and_approvers(scenario: Scenario, sta
         scope_changes.remove_environment(incident, scenario.environment, by=scenario.rae)
     assert raised.value.code == "unfinished_run"
     rollback = Rollback.objects.get(pk=rollback.pk)
-    rollback = proposing.replan(rollback, *proposing.prepare_replan(rollback, by=scenario.rae))
+    rollback = proposals.replan(rollback, *proposals.prepare_replan(rollback, by=scenario.rae))
     assert (rollback.approval_request.rule, rollback.approval_request.environment) == (rule, scenario.environment)
     assert evaluate_for_run(rollback, "rollback.step").as_plan() == step_policy
 

@@ -11,16 +11,15 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.playbooks.lifecycle import upkeep
 from apps.releases.tracking.live_release import record_went_live
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.timeline import MAX_ENTRIES, list_run_entries
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.views import run_page
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
@@ -231,10 +230,10 @@ def test_rejection_requires_note(scenario: Scenario, pending_rollback: Rollback)
 def test_vote_on_changed_plan_returns_409_with_diff(scenario: Scenario, pending_rollback: Rollback) -> None:
     old_plan_hash = pending_rollback.plan_hash
     scenario.publish(SMALL_PLAYBOOK)
-    proposal_input, draft = proposing.prepare_replan(pending_rollback, by=scenario.rae)
+    proposal_input, draft = proposals.prepare_replan(pending_rollback, by=scenario.rae)
     changed_plan = draft.canonical.replace(b"Clear cached share links", b"Clear every share link")
     object.__setattr__(draft, "canonical", changed_plan)
-    proposing.replan(pending_rollback, proposal_input, draft)
+    proposals.replan(pending_rollback, proposal_input, draft)
     response = submit_vote(sign_in(scenario.ava), pending_rollback, plan_hash=old_plan_hash)
     page = response.content.decode()
     assert response.status_code == 409

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers.runners.channel import DatabaseChannel
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin

@@ -10,7 +10,7 @@ from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

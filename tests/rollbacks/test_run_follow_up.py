@@ -11,7 +11,7 @@ from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.requests import escalation
 from apps.checklists.models import Checklist
 from apps.core.clock import database_now
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

@@ -10,8 +10,8 @@ from django.utils import timezone
 
 from apps.chat.models import ChatGroup
 from apps.communications.runs import stopped_runs
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests

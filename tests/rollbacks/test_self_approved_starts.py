@@ -11,7 +11,7 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in

@@ -13,12 +13,13 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.expiry import process_deadlines
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.core.exceptions import ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop, step_approvals
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
@@ -67,8 +68,8 @@ def test_run_waits_at_step_and_continues_once_approved(scenario: Scenario, tess:
     )
     assert rollback.steps.get(position=1).state == "succeeded"
     assert count_attempts(rollback) == 0
-    assert approval_request in questions.list_awaiting_vote(tess)
-    assert approval_request not in questions.list_awaiting_vote(scenario.rae)
+    assert approval_request in list_awaiting_vote(tess)
+    assert approval_request not in list_awaiting_vote(scenario.rae)
     for person in (tess, scenario.rae):
         html = sign_in(person).get(scenario.incident.get_absolute_url()).text
         first_panel = html.partition('id="decision"')[2].partition('id="warnings"')[0]

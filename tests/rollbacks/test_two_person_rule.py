@@ -15,13 +15,13 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.core.ids import new_id
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.production.account_history import release_accounts
 from apps.deployments.services import lifecycle as services
 from apps.drills import lifecycle as drills
 from apps.providers.connections.target_accounts import get_target_accounts
+from apps.rollbacks import proposals
 from apps.rollbacks.planning import approval_rules
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.account_identity.account import any_account_matches
 from tests.accounts.factories import PersonFactory
@@ -77,7 +77,7 @@ def test_playbook_cannot_let_one_person_change_production(scenario: Scenario, va
 
 def test_second_approver_is_expected_before_planning(scenario: Scenario) -> None:
     revision = scenario.publish(NO_APPROVAL_PLAYBOOK)
-    definition = proposing.get_definition(revision)
+    definition = proposals.get_definition(revision)
     assert not approval_rules.predict_start_policy(scenario.incident, definition, revision.number, {}).needs_no_approval
 
 
@@ -157,7 +157,7 @@ def test_drill_cannot_reach_production_through_duplicate_connection(scenario: Sc
 
 def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
     create_start_rule(scenario, name="P1 starts at once", severities=["P1"])
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         scenario.incident,
         by=scenario.rae,
         revision=scenario.publish(NO_APPROVAL_PLAYBOOK),
@@ -168,15 +168,15 @@ def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
     exempting_rule = json.loads(draft.canonical)["production"]["excused_by"]
     forged_draft = replace(draft, canonical=draft.canonical.replace(exempting_rule.encode(), b"no-rule"))
     with pytest.raises(DatabaseError, match="Production changes require approval"):
-        scenario.start(proposing.propose(proposal_input, forged_draft))
-    assert scenario.start(proposing.propose(replace(proposal_input, rollback_id=new_id()), draft)).state == "queued"
+        scenario.start(proposals.propose(proposal_input, forged_draft))
+    assert scenario.start(proposals.propose(replace(proposal_input, rollback_id=new_id()), draft)).state == "queued"
 
 
 def test_waiver_does_not_cover_reverting_a_variable(scenario: Scenario) -> None:
     create_start_rule(scenario, name="P1 starts at once", severities=["P1"])
     step = "{name: Revert, use: hosting.roll_back_variable, with: {variable: SHARE_SIGNING_KEY_ID}}"
     playbook = f"{NO_APPROVAL_PLAYBOOK.partition('  - ')[0]}  - {step}\n"
-    _, draft = proposing.prepare(
+    _, draft = proposals.prepare(
         scenario.incident, by=scenario.rae, revision=scenario.publish(playbook), target=scenario.good, inputs={}
     )
     assert not draft.policy_decision.needs_no_approval

@@ -9,7 +9,7 @@ from typing import Any
 from django.db.models import DateTimeField, F
 from django.utils import timezone
 
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from tests.db_triggers import constraints_disabled
 
 

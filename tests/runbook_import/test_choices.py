@@ -10,9 +10,9 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
+from apps.playbooks import lifecycle
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import revisions as lifecycle
 from apps.playbooks.models import Document, Revision
 from apps.runbook_import import lifecycle as document_import
 from apps.runbook_import import stored_drafts

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.playbooks import lifecycle
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_document
-from apps.playbooks.lifecycle import revisions as lifecycle
 from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Document, Revision
 from apps.runbook_import import lifecycle as document_import

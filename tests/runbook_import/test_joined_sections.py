@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks.lifecycle import publication, revisions
+from apps.playbooks import lifecycle
+from apps.playbooks.lifecycle import publication
 from apps.playbooks.models import Revision
 from apps.runbook_import import lifecycle as document_import
 from apps.runbook_import.lifecycle import ChoiceChanges
@@ -43,7 +44,7 @@ def list_warnings(revision):
 
 
 def edit(revision, person):
-    return revisions.revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
+    return lifecycle.revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.runbook_import import lifecycle as document_import
 from apps.runbook_import import stored_drafts

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from django.test import Client
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.deployments.models import Environment
+from apps.playbooks import lifecycle as playbooks
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import lifecycle as runners
 from apps.readiness.evaluation import evaluate

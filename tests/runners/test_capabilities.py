@@ -18,7 +18,11 @@ PRELUDE = f"""
 from pathlib import Path
 from types import SimpleNamespace
 import os, sys
-from rollback_portal.runner import compose_files, compose_history, compose_project, compose_target, locks, state
+from rollback_portal.runner.compose import files as compose_files
+from rollback_portal.runner.compose import history as compose_history
+from rollback_portal.runner.compose import project as compose_project
+from rollback_portal.runner.compose import target as compose_target
+from rollback_portal.runner.system import locks, state
 from rollback_portal.runner.system.service_user import switch_user
 
 os.chdir(sys.argv[1])

@@ -19,15 +19,15 @@ import pytest
 
 from apps.approvals.requests.ballot import Ballot
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations as incidents
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle as incidents
 from apps.providers.connections.credentials import load_config
 from apps.providers.models import Runner, RunnerJob
 from apps.providers.runners import job_waiter, jobs, lifecycle, long_polls
 from apps.providers.runners.channel import DatabaseChannel
 from apps.providers.runners.wakeups import listener
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

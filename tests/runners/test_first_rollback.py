@@ -6,7 +6,7 @@ import pytest
 from django.utils.html import strip_tags
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.one_click_rollback import propose_rollback
 from apps.getting_started.stages import OnboardingProgress
 from apps.providers.registry import get_provider
@@ -16,7 +16,7 @@ from apps.releases.targets import candidates
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.views.service_page import get_traffic_split
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.remarks import list_joint_remarks
 from rollback_portal.sdk.next_actions import Effect, NextAction
 from tests.accounts.conftest import sign_in

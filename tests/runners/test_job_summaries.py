@@ -9,7 +9,7 @@ import pytest
 
 from apps.providers.models import Runner, RunnerJob
 from apps.providers.runners.summaries import JobSummary
-from apps.rollbacks.models.runs import Step
+from apps.rollbacks.models import Step
 from apps.rollbacks.progress.runner_jobs import MAX_LINE_LENGTH, MAX_SHOWN_LINES, StepJobs
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

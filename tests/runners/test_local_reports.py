@@ -9,11 +9,10 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 
-from apps.deployments.models.live_sources import SOURCE_HOST
-from apps.deployments.models.services import Deployment, Environment, Pin
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment, Pin
 from apps.incidents.impact.scope_changes import ImpactChange, move, set_impacts
+from apps.incidents.lifecycle import declare
 from apps.incidents.lifecycle.corrections import correct
-from apps.incidents.lifecycle.operations import declare
 from apps.playbooks import library
 from apps.playbooks.models import Revision
 from apps.providers.models import Runner

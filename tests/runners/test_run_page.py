@@ -12,11 +12,11 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection, JobState, RunnerJob
 from apps.providers.runners import jobs, late_results
 from apps.providers.runners.channel import DatabaseChannel
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.runner_availability import FINDING_CODE
 from rollback_portal.sdk.runners import Job, JobResult, JobStatus
 from tests.accounts.conftest import make_api_client, sign_in

@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Page, expect
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers.models import Connection
 from apps.releases.targets.probe import probe_targets
 from apps.rollbacks.engine import loop, worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

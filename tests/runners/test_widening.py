@@ -14,6 +14,7 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.services import archiving
 from apps.deployments.services import lifecycle as deployments
+from apps.deployments.services.description import change_service
 from apps.providers import migrations
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.credentials import load_config
@@ -95,7 +96,7 @@ def test_renamed_environment_needs_approval(team, kind):
 def test_renamed_service_needs_approval(team):
     team.enrol("blog/*")
     production = team.add("production", "production")
-    deployments.change_service(team.shop, by=team.admin, slug="blog")
+    change_service(team.shop, by=team.admin, slug="blog")
     team.assert_refused(production)
 
 
@@ -111,7 +112,7 @@ def test_allowed_environment_stays_allowed_after_rename_and_restore(team):
     production = team.add("production", "production")
     team.enrol("production")
     deployments.change_environment(production, by=team.admin, name="live")
-    deployments.change_service(team.shop, by=team.admin, slug="store")
+    change_service(team.shop, by=team.admin, slug="store")
     archiving.archive_environment(production, by=team.admin)
     team.save_runner("production")
     archiving.restore_environment(production, by=team.admin)
@@ -212,7 +213,7 @@ def test_migration_keeps_what_a_runner_serves(team):
     team.add("unlisted", "staging")
     EnvironmentFactory(name="live")  # of another organisation
     deployments.change_environment(renamed, by=SYSTEM, name="qa")
-    deployments.change_service(store, by=SYSTEM, slug="market")
+    change_service(store, by=SYSTEM, slug="market")
     for environment in (archived_user, archived):
         archiving.archive_environment(environment, by=SYSTEM)
     Runner.objects.update(environment_ids=[], unused_patterns=[])

@@ -18,7 +18,7 @@ from apps.providers import registry
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
 from apps.rollbacks import wake
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import (
     ActionCall,

@@ -14,14 +14,14 @@ from django.test.utils import override_settings
 from apps.accounts import lifecycle
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from apps.people.users import erasure
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM
 from tests.db_triggers import triggers_disabled
@@ -113,8 +113,8 @@ def _propose_rollback(tenant: Tenant) -> Rollback:
     incident = Incident.objects.get(pk=tenant.object_ids["incident"])
     target = Deployment.objects.get(pk=tenant.object_ids["deployment"])
     requester = tenant.people["requester"]
-    prepared = proposing.prepare(incident, by=requester, revision=revision, target=target, inputs={}, reason="Works")
-    run = proposing.propose(*prepared)
+    prepared = proposals.prepare(incident, by=requester, revision=revision, target=target, inputs={}, reason="Works")
+    run = proposals.propose(*prepared)
     rollbacks.vote_on_run(run, Ballot("approve", run.plan_hash), by=tenant.people["approver"])
     return run
 

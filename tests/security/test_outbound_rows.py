@@ -13,7 +13,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.checks.url_checks import MAX_EXCERPT_LENGTH, run_check
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.probes.http import MAX_RESPONSE_BYTES, fetch
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment

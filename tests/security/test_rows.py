@@ -15,7 +15,7 @@ from kombu import serialization
 from kombu.exceptions import ContentDisallowed
 
 from apps.accounts.models import Person
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.portal.api.root import api
 from apps.providers.connections import webhooks
 from apps.providers.models import Receipt

@@ -10,18 +10,17 @@ from django.db import connection as database
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ALL_PERMISSIONS, SEE
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to, get_scope
 from apps.communications.approvals.approval_notifications import notify_approvers
-from apps.deployments.models.services import Environment
-from apps.deployments.services import lifecycle as services
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Environment
 from apps.incidents.impact import scope
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.people.messages import REDACTED_TEXT
 from apps.notifications.personal_messages import RecipientChannels, notify_people
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
@@ -60,7 +59,7 @@ def is_blocked(run: Rollback) -> bool:
 def test_no_route_names_a_hidden_service(scenario: Scenario, shop: Environment, nell: Person) -> None:
     hidden = scenario.environment
     for stops in ("deployments", "rollbacks"):
-        services.start_freeze(
+        start_freeze(
             scenario.organisation,
             by=scenario.rae,
             stops=stops,
@@ -70,10 +69,10 @@ def test_no_route_names_a_hidden_service(scenario: Scenario, shop: Environment, 
         )
     run = scenario.run(scenario.approve(propose_in(scenario, shop, ONLY_HOSTING)), until=is_blocked)
     scope.add_environments(run.incident, [hidden], by=SYSTEM)
-    proposal = proposing.prepare(
+    proposal = proposals.prepare(
         run.incident, by=scenario.rae, revision=run.revision, target=scenario.good, inputs={}, environment=hidden
     )
-    notify_approvers(proposing.propose(*proposal).approval_request)
+    notify_approvers(proposals.propose(*proposal).approval_request)
 
     browser, client = sign_in(nell), make_api_client(nell)
     path_ids = {"incident": run.incident_id, "rollback": run.pk, "question": run.approval_request_id, "slug": "shop"}

@@ -35,30 +35,29 @@ from apps.communications.incidents.routes import create_route
 from apps.databases.exemptions import ExemptionRequest, record_exemption
 from apps.databases.models import ExemptionKind
 from apps.deployments.freezes import lifting
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.scheduling import Reservation
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Deployment, Environment, Reservation, ScheduleInput
 from apps.deployments.scheduling.windows import plan_window
 from apps.deployments.services import lifecycle as deployments
 from apps.detection import pre_approvals
 from apps.detection.models import Alert, AlertRule, IncidentDetection, Watch
 from apps.drills.models import Calendar, Drill
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from apps.notifications.models import ChatAccount, Device, Notification
 from apps.paging.lifecycle import PageCause, build_page
 from apps.people.on_call import rotations
 from apps.people.roles import directory_groups
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook, Revision
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.providers.runners.lifecycle import create_runner
 from apps.rollbacks import lifecycle as rollbacks
+from apps.rollbacks import proposals
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
-from apps.rollbacks.proposals import proposing
 from apps.runbook_import.lifecycle import create_from_upload
 from apps.status_pages.maintenance.publishing import Announcement, publish
 from apps.status_pages.models import Component, PendingUpdate, Subscription
@@ -180,10 +179,10 @@ def _populate(tenant: Tenant, slug: str) -> None:
     second_draft = playbooks.create_draft(
         tenant.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand") + "\n"
     )
-    proposal_input, plan = proposing.prepare(
+    proposal_input, plan = proposals.prepare(
         incident, by=people["requester"], revision=revision, target=good_deployment, inputs={}
     )
-    rollback = proposing.propose(proposal_input, plan)
+    rollback = proposals.propose(proposal_input, plan)
     rollbacks.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=people["approver"])
     approval_request = _request_kill_switch_lift(tenant)
     tenant.pending_acknowledgements = {
@@ -191,7 +190,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
     }
     due_at = timezone.now() + timedelta(hours=1)
     checklist = checklists.create_checklist(incident, uuid4(), "After", [{"text": "Look", "due_at": due_at}], by=SYSTEM)
-    freeze = deployments.start_freeze(
+    freeze = start_freeze(
         tenant.organisation,
         by=people["operator"],
         stops="deployments",
@@ -200,7 +199,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
         environment=environment,
         reason="Hold",
     )
-    scheduled_freeze = deployments.start_freeze(
+    scheduled_freeze = start_freeze(
         tenant.organisation,
         by=people["operator"],
         stops="deployments",
@@ -277,7 +276,7 @@ def _create_rollback_group(tenant: Tenant, incident: Incident, revision: Revisio
         environment.refresh_from_db()
         scope.add_environments(incident, [environment], by=SYSTEM)
         # Not `group_proposals.prepare`: its threads would not see the rows of the test's transaction.
-        prepared = proposing.prepare(
+        prepared = proposals.prepare(
             incident,
             by=tenant.people["requester"],
             revision=revision,
@@ -330,9 +329,7 @@ def _create_schedules(tenant: Tenant) -> dict[str, Any]:
 def _request_kill_switch_lift(tenant: Tenant) -> ApprovalRequest:
     """Create an approval request that has only the generic page: lifting the organisation's kill switch."""
     actor = tenant.people["operator"]
-    kill_switch = deployments.start_freeze(
-        tenant.organisation, by=actor, stops="rollbacks", scope="organisation", reason="Hold"
-    )
+    kill_switch = start_freeze(tenant.organisation, by=actor, stops="rollbacks", scope="organisation", reason="Hold")
     return lifting.request_lift(kill_switch, by=actor, reason="Resolved")
 
 

@@ -9,7 +9,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.communications.incidents.routes import create_route
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.status_pages.models import PendingUpdate, Subscription, Update
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_token
@@ -53,7 +53,7 @@ def test_composer_posts_to_the_selected_audiences(incident, ian, browser_for):
 
 @pytest.mark.parametrize("audiences", [[], ["internal", "friends"], ["internal", "public"]])
 def test_nothing_is_posted_if_one_audience_is_refused(incident, ian, audiences):
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     with pytest.raises(InvalidInputError):
         post_to_audiences(incident, audiences, by=ian, text="It is fixed.")  # premature, except for the team
     assert not Update.objects.exists()
@@ -62,7 +62,7 @@ def test_nothing_is_posted_if_one_audience_is_refused(incident, ian, audiences):
 def test_approved_resolution_is_not_attributed_to_the_resolver(incident, ian, cleo, rule):
     request = post_update(incident, by=ian, audience="stakeholder", text="One")
     cast_vote(request, Ballot("approve", request.content_hash), by=cleo)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     consume_events()
     request = PendingUpdate.objects.get(phase="resolved").approval_request
     cast_vote(request, Ballot("approve", request.content_hash), by=cleo)

@@ -13,10 +13,12 @@ from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.expiry import process_deadlines
+from apps.approvals.requests.handlers import get_facts
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.incidents.lifecycle import operations
-from apps.incidents.lifecycle.operations import take_command
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import take_command
+from apps.incidents.models import Incident
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates import approval
 from apps.status_pages.updates.lifecycle import post_update
@@ -48,7 +50,7 @@ def cast_vote(approval_request: ApprovalRequest, by: Person, decision: str = "ap
 def test_external_update_is_published_after_approval(incident, ian, cleo, rule, audience) -> None:
     approval_request = submit_update(incident, ian, audience, next_update_minutes=15)
     assert not Update.objects.exists()
-    assert approval_request in questions.list_awaiting_vote(cleo)
+    assert approval_request in list_awaiting_vote(cleo)
     cast_vote(approval_request, cleo)
     update = Update.objects.get()
     assert (update.text, update.audience, update.author) == (UPDATE_TEXT, audience, ian)
@@ -122,7 +124,7 @@ def test_double_submit_creates_one_approval_request(incident, ian, rule) -> None
 
 def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian, cleo, rule) -> None:
     approval_request = submit_update(incident, ian, next_update_minutes=15)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     with pytest.raises(ApplicationError, match="The update was not posted"):
         cast_vote(approval_request, cleo)
     approval_request.refresh_from_db()
@@ -132,7 +134,7 @@ def test_update_with_next_update_time_is_blocked_after_resolution(incident, ian,
 
 def test_approver_sees_exact_text(incident, ian, cleo, rule, browser_for) -> None:
     approval_request = submit_update(incident, ian, next_update_minutes=15)
-    facts = {fact.label: fact.text for fact in questions.get_facts(approval_request)}
+    facts = {fact.label: fact.text for fact in get_facts(approval_request)}
     assert (facts["Message"], facts["Audience"]) == (UPDATE_TEXT, "The public")
     text = browser_for(cleo).get(f"/approvals/{approval_request.pk}/").content.decode()
     assert "We are rolling back the last release." in text
@@ -268,7 +270,7 @@ def test_commander_needs_approval_from_someone_who_may_send_updates(incident, ia
     with pytest.raises(ForbiddenError):
         cast_vote(approval_request, PersonFactory(organisation=incident.organisation, roles=["on-call-engineer"]))
     assert not Update.objects.exists()
-    assert approval_request in questions.list_awaiting_vote(ian)
+    assert approval_request in list_awaiting_vote(ian)
     cast_vote(approval_request, ian)
     assert Update.objects.get().author == commander
 

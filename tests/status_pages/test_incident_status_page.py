@@ -12,8 +12,8 @@ from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
 from apps.health.models import ProbeRound
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from apps.rollbacks import events as runs
 from apps.status_pages.status_page import live, shared_links
@@ -48,14 +48,14 @@ def create_probe_history(environment, version):
 @pytest.mark.django_db(transaction=True)
 def test_phases_follow_incident_state(incident, ian):
     assert build_status(incident).phase_label == "Investigating"
-    operations.identify(incident, by=ian)
-    operations.start_recovery(incident)
+    lifecycle.identify(incident, by=ian)
+    lifecycle.start_recovery(incident)
     page_status = build_status(reload_incident(incident))
     assert page_status.phase_label == "Mitigating"
     assert page_status.phase_text == "We are working to restore the service."
-    operations.start_monitoring(incident)
+    lifecycle.start_monitoring(incident)
     assert build_status(reload_incident(incident)).phase_text == "We are monitoring the results."
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert build_status(reload_incident(incident)).impacts[0].state == "working"
 
 
@@ -69,22 +69,22 @@ def test_status_page_never_leaks_internal_data(browser_for, ian, stella, inciden
     )
     create_probe_history(environment, version="canary-answer")
     notes.add_note(incident, by=ian, text="canary-note")
-    operations.identify(incident, by=ian, suspect=suspect, reason="canary-reason")
-    operations.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
+    lifecycle.identify(incident, by=ian, suspect=suspect, reason="canary-reason")
+    lifecycle.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
     post_update(incident, by=ian, audience="internal", text="canary-update")
     items = [{"text": "canary-item", "role": "canary-role"}]
     checklist = checklists.create_checklist(incident, uuid4(), "canary-list", items, by=SYSTEM)
     checklists.set_item_result(
         checklist.items.get(), by=ian, result="done", note="canary-tick", evidence="canary-evidence"
     )
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     with transaction.atomic():
         for kind in (runs.APPROVED, runs.RUN_STARTED):
             record_event(kind, incident, by=ian, incident=incident, title="canary-run")
     assert [mark["label"] for mark in build_status(reload_incident(incident)).chart.marks] == ["Deployed", "Detected"]
-    operations.halt_recovery(incident, reason="canary-halt")
+    lifecycle.halt_recovery(incident, reason="canary-halt")
     assert "canary" not in browser_for(stella).get("/").content.decode()
-    operations.resolve(incident, by=ian, note="canary-resolution")
+    lifecycle.resolve(incident, by=ian, note="canary-resolution")
     post_update(incident, by=ian, audience="stakeholder", text="This is resolved.")
     browser = browser_for(stella)
     for path in (
@@ -147,7 +147,7 @@ def test_update_form_offers_templates_and_posts_update(browser_for, ian, stella,
 
 
 def test_impact_bar_spans_incident_start_to_now(incident, ian):
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     now = timezone.now()
     bar = build_status(reload_incident(incident), now=now).impacts[0]
     assert (bar.start, bar.end) == (incident.started_at, now)
@@ -196,6 +196,6 @@ def test_share_link_shows_failed_run_without_details(client, incident, ian):
 
 def test_timeline_lists_resolution_and_reopening(incident, ian):
     for _ in range(2):
-        operations.resolve(incident, by=ian)
-        operations.reopen(incident, by=ian, reason="It fails again")
+        lifecycle.resolve(incident, by=ian)
+        lifecycle.reopen(incident, by=ian, reason="It fails again")
     assert list_milestone_names(incident) == ["declared", "resolved", "reopened", "resolved", "reopened"]

@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.handlers import get_facts
 from apps.deployments.scheduling.windows import plan_window
 from apps.deployments.services import archiving
 from apps.status_pages import status_labels
@@ -157,7 +158,7 @@ def test_announcement_waits_for_external_message_approval(client, portal, ian):
     approval_request = lifecycle.announce(portal.organisation, build_announcement(portal), by=ian)
     assert isinstance(approval_request, ApprovalRequest)
     assert "Upgrade" not in client.get(PAGE).content.decode()
-    assert "Links open slowly." in str(questions.get_facts(approval_request))
+    assert "Links open slowly." in str(get_facts(approval_request))
     questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=cleo)
     assert "Upgrade" in client.get(PAGE).content.decode()
     assert Maintenance.objects.get().author == ian

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
-from apps.playbooks.lifecycle import revisions
+from apps.deployments.models import EnvironmentConnection
+from apps.playbooks import lifecycle
 from apps.status_pages.models import Update
 from apps.status_pages.updates.message_templates import list_templates, render_template
 from apps.timeline.audit_log import SYSTEM
@@ -36,8 +36,8 @@ messages:
 
 @pytest.fixture
 def published(environment):
-    draft = revisions.create_draft(environment.organisation, by=SYSTEM, content=CONTENT)
-    return revisions.publish(draft, by=SYSTEM, comment="first")
+    draft = lifecycle.create_draft(environment.organisation, by=SYSTEM, content=CONTENT)
+    return lifecycle.publish(draft, by=SYSTEM, comment="first")
 
 
 def test_template_is_rendered_and_marks_missing_values(incident, environment, published):
@@ -53,8 +53,8 @@ def test_template_is_rendered_and_marks_missing_values(incident, environment, pu
 
 def test_template_fills_incident_and_organisation_placeholders(incident, environment):
     content = CONTENT.replace("({rollback.url})", "{organisation.name}: {incident.summary} {release.flags}")
-    revisions.publish(
-        revisions.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
+    lifecycle.publish(
+        lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1"
     )
     create_live_deployment(environment, "v2.31.0", 10, flags=["a", "b"])
     incident.summary = "Links fail."
@@ -71,8 +71,8 @@ def test_error_rate_placeholder_requires_metrics_connection(
     provider_simulators, api_client_for, ian, incident, environment
 ):
     content = CONTENT.replace("We are putting it right ({rollback.url}).", "Now {now.error_rate} of requests fail.")
-    draft = revisions.create_draft(environment.organisation, by=SYSTEM, content=content)
-    revisions.publish(draft, by=SYSTEM, comment="first")
+    draft = lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content)
+    lifecycle.publish(draft, by=SYSTEM, comment="first")
     path, payload = f"/incidents/{incident.pk}/updates", {"audience": "internal", "template": "Public"}
     error_response = api_client_for(ian).post(path, payload)
     assert (error_response.status_code, error_response.json()["missing"]) == (422, ["now.error_rate"])

@@ -13,17 +13,18 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.events import EMAIL_CHANGED
-from apps.accounts.permissions.actors import SCIM
+from apps.accounts.permissions import SCIM
 from apps.approvals.models import Rule
 from apps.chat import incident_channels, live_messages
 from apps.communications.incidents import incident_notices
 from apps.communications.incidents.routes import create_route, retire_route
 from apps.communications.runs import stopped_runs
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.affected import mark_affected
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import corrections, merging, operations
-from apps.incidents.models.incidents import Client
+from apps.incidents.lifecycle import corrections, merging
+from apps.incidents.models import Client
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.status_pages.maintenance import lifecycle as maintenance_lifecycle
@@ -178,11 +179,11 @@ def test_recipients_follow_moves_resolutions_and_reopening(ada, rule, incident, 
     for target in (billing, environment):
         scope_changes.move(incident, target, by=ian)
         run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     consume_events()
-    operations.reopen(incident, by=ian, reason="It is back.")
+    lifecycle.reopen(incident, by=ian, reason="It is back.")
     run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == ["Investigating", WITHDRAWN, REINSTATED, "Resolved", "Reopened", "Resolved"]
 
 
@@ -202,7 +203,7 @@ def test_rule_that_stops_matching_learns_nothing_new(add_rule, environment, bill
         scope_changes.remove_environment(incident, billing, by=ian)
     corrections.correct(incident, by=ian, title="canary")
     run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     post_update(incident, by=ian, audience="public", text="canary")
     assert inbox(SUPPORT) == ["Investigating", WITHDRAWN, "Resolved"]
     assert not rule.notifications.filter(text__contains="canary").exists()
@@ -212,7 +213,7 @@ def test_subscriber_does_not_learn_a_title_given_after_the_move(ada, incident, b
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     corrections.correct(incident, by=ian, title="canary")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     run_tasks()
     assert [email["subject"] for email in list_emails(provider_simulators)[2:]] == [f"Resolved: {incident.title}"]
 
@@ -222,7 +223,7 @@ def test_destination_with_a_rule_for_each_service_stays_affected(rule, add_rule,
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox(SUPPORT) == ["Investigating", "Resolved"]
 
 
@@ -235,14 +236,14 @@ def test_recipients_of_a_duplicate_are_notified_once(ada, rule, incident, billin
     assert inbox()[update_count:] == []
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox()[update_count:] == inbox(SUPPORT)[update_count:] == [WITHDRAWN, "Resolved"]
 
 
 def test_internal_rule_gets_the_resolution_but_a_pager_does_not(add_rule, pager, incident, ian, inbox):
     add_rule(audience="internal")
     publish(incident, ian, "internal")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox(SUPPORT) == ["Investigating", "Resolved"]
     assert Notification.objects.filter(route__connection=pager).count() == 1
 
@@ -254,7 +255,7 @@ def test_external_status_entry_is_resolved_after_a_move(add_rule, incident, bill
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
     entry_id = rule.notifications.get().external_reference
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     run_tasks()
     assert get_page(provider_simulators)["incidents"][entry_id]["status"] == "resolved"
 
@@ -268,7 +269,7 @@ def test_paused_revoked_and_deleted_recipients_get_nothing(ada, rule, incident, 
     retire_route(rule, by=amy)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == inbox(bo.email) == ["Investigating"]
 
 
@@ -335,11 +336,11 @@ def test_added_environment_is_announced_after_a_lost_signal(incident, chat, bill
 
 
 def test_resolved_incident_reaches_the_new_chat_only_when_reopened(incident, billing, billing_chat, ian):
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     scope_changes.move(incident, billing, by=ian)
     run_tasks()
     assert not Notification.objects.filter(connection=billing_chat).exists()
-    operations.reopen(incident, by=ian, reason="It is back.")
+    lifecycle.reopen(incident, by=ian, reason="It is back.")
     assert get_root(billing_chat)
 
 
@@ -378,7 +379,7 @@ def test_unlisted_component_keeps_its_incident(maintenance, incident, api_enviro
     public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
     scope_changes.remove_environment(incident, billing, by=ian)
     assert inbox()[2:] == ["No longer listed as affecting you"]  # the maintenance
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     maintenance_lifecycle.cancel(maintenance, by=ian)
     assert inbox()[3:] == ["Resolved"]
 
@@ -423,7 +424,7 @@ def test_upgrade_sends_nothing_about_an_earlier_move(ada, rule, incident, billin
     NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
     backfill()
     assert inbox() == inbox(SUPPORT) == ["Investigating"]
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == ["Investigating", "Resolved"]
     assert rule.notifications.latest("created_at").subject == f"Resolved: {incident.title}"
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import lifecycle
 from apps.incidents.follow_ups.commitments import list_open_follow_ups
-from apps.incidents.lifecycle import operations
 from apps.status_pages.updates.lifecycle import post_update
 from apps.status_pages.updates.message_templates import render_template
 from tests.communications.support.worker import deliver_messages
@@ -56,7 +56,7 @@ def test_next_update_status_entry_and_templates_outlast_run(scenario):
     ]
 
     # Resolving the incident also resolves the status page entry that the run created.
-    operations.resolve(scenario.incident, by=scenario.rae)
+    lifecycle.resolve(scenario.incident, by=scenario.rae)
     deliver_messages()
     status_writes = [entry for entry in scenario.outside.journal("statuspage") if entry["method"] in ("PATCH", "PUT")]
     assert "resolved" in str(status_writes[-1])

@@ -8,11 +8,11 @@ from xml.etree import ElementTree
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models import MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.health.models import ProbeRound
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page import public_page
 from apps.status_pages.status_page.check_summaries import summarise_checks
@@ -81,22 +81,22 @@ def get_history(page):
 
 def test_entries_follow_resolution_and_reopening(client, incident, ian):
     post_update(incident, by=ian, audience="public", text="Links fail.")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert list_feed_labels(client) == ["Resolved", "Investigating"]
     post_resolution(incident)  # replaces the derived entry
     assert list_feed_labels(client) == ["Resolved", "Investigating"]
-    operations.reopen(incident, by=ian, reason="canary")
+    lifecycle.reopen(incident, by=ian, reason="canary")
     assert list_feed_labels(client) == ["Reopened", "Resolved", "Investigating"]
     assert list_banner_phases(client) == ["investigating"]
     assert "canary" not in client.get(PAGE).content.decode()
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert list_feed_labels(client) == ["Resolved", "Reopened", "Resolved", "Investigating"]
     assert list_banner_phases(client) == []
 
 
 def test_transitions_before_publication_are_not_disclosed(client, incident, ian):
-    operations.resolve(incident, by=ian)
-    operations.reopen(incident, by=ian, reason="It fails again")
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.reopen(incident, by=ian, reason="It fails again")
     assert list_feed_labels(client) == []
     post_update(incident, by=ian, audience="public", text="Links fail.")
     assert list_feed_labels(client) == ["Investigating"]

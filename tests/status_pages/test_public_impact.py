@@ -9,9 +9,10 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.detection.detections import record_detection
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import corrections, merging, operations
+from apps.incidents.lifecycle import corrections, merging
 from apps.status_pages.status_page import feed, public_page
 from apps.status_pages.status_page.uptime import list_histories
 from apps.status_pages.updates.incident_status import build_status
@@ -44,10 +45,10 @@ def test_change_does_not_backdate_the_outage(client, open_status_page, environme
     if change == "signal":
         record_detection(environment, title="Down", description="5xx", severity="P1", externally_visible=True)
     elif change == "visible":
-        operations.change_severity(typo, by=ian, severity="P1")
+        lifecycle.change_severity(typo, by=ian, severity="P1")
         corrections.correct(typo, by=ian, externally_visible=True)
     elif change == "update":
-        operations.change_severity(typo, by=ian, severity="P1")
+        lifecycle.change_severity(typo, by=ian, severity="P1")
         post_update(typo, by=ian, audience="public", text="Payments fail.")
     elif change == "environment":
         outage = IncidentFactory(environment=billing, started_at=START, externally_visible=True)
@@ -73,14 +74,14 @@ def test_first_public_update_discloses_an_outage_from_its_start(open_status_page
 
 def test_each_severity_keeps_its_period_until_corrected_after_the_resolution(open_status_page, environment, ian):
     incident = IncidentFactory(environment=environment, severity="P3", started_at=START, externally_visible=True)
-    incident = operations.change_severity(incident, by=ian, severity="P0")
+    incident = lifecycle.change_severity(incident, by=ian, severity="P0")
     assert get_entry(open_status_page).since == incident.impact_changed_at
-    incident = operations.change_severity(incident, by=ian, severity="P2")
+    incident = lifecycle.change_severity(incident, by=ian, severity="P2")
     assert [period.impact for period in get_entry(open_status_page).periods] == ["degraded", "major_outage", "degraded"]
     (impact,) = build_status(incident, public=True).impacts
     assert [segment.state for segment in impact.segments] == ["degraded", "major_outage", "degraded"]
-    operations.resolve(incident, by=ian)
-    operations.change_severity(incident, by=ian, severity="P1")
+    lifecycle.resolve(incident, by=ian)
+    lifecycle.change_severity(incident, by=ian, severity="P1")
     assert [period.impact for period in get_entry(open_status_page).periods] == ["partial_outage"]
 
 
@@ -93,9 +94,9 @@ def test_healthy_gap_is_not_an_outage(open_status_page, environment, ian, change
         scope_changes.set_impacts(incident, [recovery], by=ian)
         scope_changes.mark_affected_again(incident, environment, by=ian)
     else:
-        operations.resolve(incident, by=ian, resolved_at=START + HOUR)
+        lifecycle.resolve(incident, by=ian, resolved_at=START + HOUR)
     if change == "reopen":
-        operations.reopen(incident, by=ian, reason="It fails again")
+        lifecycle.reopen(incident, by=ian, reason="It fails again")
     elif change == "merge":
         merging.merge(incident, IncidentFactory(environment=environment), by=ian)
     entry = get_entry(open_status_page)
@@ -109,7 +110,7 @@ def test_declared_and_moved_environments_are_affected_from_the_start(open_status
         environment=billing, started_at=START, externally_visible=True, environments=[ImpactChange(environment)]
     )
     assert get_entry(open_status_page).since == START
-    operations.change_severity(incident, by=ian, severity="P0")
+    lifecycle.change_severity(incident, by=ian, severity="P0")
     scope_changes.remove_environment(incident, environment, by=ian)
     scope_changes.move(incident, environment, by=ian)
     assert [period.since for period in get_entry(open_status_page).periods].count(START) == 1
@@ -123,8 +124,8 @@ def test_corrections_set_the_public_start_and_end(open_status_page, environment,
     assert api.patch(path, {"impact_started_at": (START - DAY).isoformat()}).status_code == 422
     for _ in range(2):
         assert api.patch(path, {field: (START + DAY).isoformat()}).status_code == 200
-    operations.change_severity(incident, by=ian, severity="P0")
-    operations.resolve(incident, by=ian, resolved_at=START + DAY + HOUR)
+    lifecycle.change_severity(incident, by=ian, severity="P0")
+    lifecycle.resolve(incident, by=ian, resolved_at=START + DAY + HOUR)
     entry = get_entry(open_status_page)
     assert (entry.started_at, entry.duration_seconds) == (START + DAY, HOUR.total_seconds())
 
@@ -141,7 +142,7 @@ def test_edit_form_backdates_the_current_impact(open_status_page, environment, i
 @pytest.mark.parametrize(("age", "is_disclosed"), [(HOUR, True), (4 * DAY, False)])
 def test_first_update_discloses_only_a_recent_p2(open_status_page, environment, ian, age, is_disclosed):
     incident = IncidentFactory(environment=environment, severity="P2", started_at=timezone.now() - age)
-    incident = operations.change_severity(incident, by=ian, severity="P1")
+    incident = lifecycle.change_severity(incident, by=ian, severity="P1")
     post_update(incident, by=ian, audience="public", text="Payments fail.")
     expected_start = incident.started_at if is_disclosed else incident.impact_changed_at
     assert get_entry(open_status_page).started_at == expected_start

@@ -11,8 +11,8 @@ from playwright.sync_api import expect
 
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.health.models import ProbeRound
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.incidents.timeline import notes
 from apps.status_pages.models import Component, StatusPage
 from apps.status_pages.status_page import public_page
@@ -112,7 +112,7 @@ def test_externally_visible_incident_shows_generic_notice(client, open_status_pa
 def test_resolved_incident_moves_to_history(client, open_status_page, incident, ian):
     create_probe_round(incident.environment)
     post_update(incident, by=ian, audience="public", text="Links fail.")
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     html = client.get(PAGE).content.decode()
     assert "All systems operational" in html
     assert html.index("Past incidents") < html.index("Links fail.")
@@ -160,7 +160,7 @@ def test_feed_text_is_escaped_html_with_line_breaks(client, open_status_page, in
 
 def test_feeds_include_incident_without_public_updates(client, open_status_page, incident, ian):
     Incident.objects.filter(pk=incident.pk).update(externally_visible=True)
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     assert "Issue affecting The portal" in client.get(PAGE).content.decode()
     for name in ("feed.atom", "feed.rss"):
         assert "Issue affecting The portal" in client.get(f"{PAGE}{name}").content.decode()

@@ -8,10 +8,11 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
+from apps.incidents import lifecycle
 from apps.incidents.impact import scope
-from apps.incidents.lifecycle import merging, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident
 from apps.playbooks.definition.effects import EffectKind, Operation
 from apps.rollbacks.interventions import requests
 from apps.status_pages.status_labels import OPERATIONS, PHASES, ROLLBACK
@@ -73,7 +74,7 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
         assert browser.get(url).text.count("data-loss-prompt") == 1, url
     assert "data-resolution-preview" in browser.get(resolve_url).text
 
-    incident = operations.resolve(incident, by=scenario.rae, anyway=True)
+    incident = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
     consume_events()
     assert incident.updates.get(phase="resolved").author is None
     post_update(incident, by=scenario.rae, audience="stakeholder", text="All is well.")
@@ -92,7 +93,7 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
         transaction.set_rollback(True)
     browser.post(update_url, draft)
     assert "data-loss-prompt" not in browser.get(incident.get_absolute_url()).text
-    assert render_template(operations.reopen(incident, by=scenario.rae, reason="Again"), TEMPLATE_NAME).text
+    assert render_template(lifecycle.reopen(incident, by=scenario.rae, reason="Again"), TEMPLATE_NAME).text
 
 
 @pytest.mark.parametrize("kind", ["production", "staging"])
@@ -124,7 +125,7 @@ def test_first_update_is_scheduled_from_the_declaration(environment, severity, m
 
 def test_raising_the_severity_keeps_a_time_that_a_person_chose(incident, ian):
     update = post_update(incident, by=ian, audience="stakeholder", text="One", next_update_minutes=120)
-    operations.change_severity(incident, by=ian, severity="P0", reason="Worse")
+    lifecycle.change_severity(incident, by=ian, severity="P0", reason="Worse")
     consume_events()
     incident.refresh_from_db()
     assert incident.next_update_at == update.next_update_at

@@ -11,8 +11,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.providers.connections.webhooks import hook_received
 from apps.status_pages.models import Component, Subscription
@@ -104,7 +104,7 @@ def test_subscriber_gets_selected_components_and_resolution_of_notified_incident
         names={environment.pk: "The portal"},
         mail=public_page.get_open_page("motion").mail,
     )
-    operations.resolve(incident, by=ian)
+    lifecycle.resolve(incident, by=ian)
     deliver()
     assert list_emails(provider_simulators)[-1]["subject"] == f"Resolved: {incident.title}"
 

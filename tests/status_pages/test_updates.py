@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.status_pages.models import Update
 from apps.status_pages.updates import lifecycle
 from apps.status_pages.updates.lifecycle import post_update

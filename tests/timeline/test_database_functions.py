@@ -15,7 +15,7 @@ from django.db.models import BooleanField, CharField, Exists, IntegerField, Oute
 
 from apps.accounts.models import Organisation
 from apps.core.database_functions import DatabaseFunction, database_function
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.portal.database.functions import (
     DECLARING_MODULES,
     create_functions,

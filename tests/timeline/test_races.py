@@ -15,9 +15,9 @@ import pytest
 from django.db import connection, transaction
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.incidents.events import SEVERITY_CHANGED
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import ChainHead, Event

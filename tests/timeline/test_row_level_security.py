@@ -15,7 +15,7 @@ from django.test import Client
 from apps.accounts.authentication.sessions import list_active_people
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.people.sign_in import mfa
 from apps.timeline import migration_operations
 from apps.timeline.audit_log import SYSTEM
@@ -122,7 +122,7 @@ def test_request_sets_and_clears_tenant(two_incidents: tuple[Incident, Incident]
 def test_global_freeze_applies_to_all_tenants(db: None) -> None:
     own_row, foreign_row = EnvironmentFactory(), EnvironmentFactory()
     from apps.deployments.freezes.lifecycle import freeze_all
-    from apps.deployments.models.services import FreezeSwitch
+    from apps.deployments.models import FreezeSwitch
 
     for environment in (own_row, foreign_row):
         FreezeSwitch.objects.get_or_create(organisation_id=environment.organisation_id, environment=environment)

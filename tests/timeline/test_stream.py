@@ -16,6 +16,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EVENT_KINDS, EventKind, register_event_kind
 from apps.timeline.live import hub, stream
 from apps.timeline.live.fragment import Fragment
+from apps.timeline.live.topics import RENDERERS, Topic, event_feed, live_topic
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.instance.watching import eventually
@@ -27,7 +28,7 @@ def get_said_kind() -> EventKind:
 
 
 @pytest.fixture
-def topic(transactional_db: None) -> Iterator[stream.Topic]:
+def topic(transactional_db: None) -> Iterator[Topic]:
     """A topic of a new organisation that renders as its event count."""
     organisation = OrganisationFactory()
     rendered_audiences: list[str] = []
@@ -37,16 +38,16 @@ def topic(transactional_db: None) -> Iterator[stream.Topic]:
         count = Event.objects.filter(organisation=organisation, kind="test.said").count()
         return f"<p>{count}\r\nfor {audience}</p>"
 
-    stream.live_topic("test", concerns=lambda event, key: event.kind == "test.said")(render)
-    stream.event_feed("test-items", concerns=lambda event, key: event.kind == "test.said")(lambda event: event.text)
+    live_topic("test", concerns=lambda event, key: event.kind == "test.said")(render)
+    event_feed("test-items", concerns=lambda event, key: event.kind == "test.said")(lambda event: event.text)
     # Topic(organisation, renderer name, key, audience); "inside" is the internal audience.
-    new_topic = stream.Topic(organisation.pk, "test", "key", "inside")
+    new_topic = Topic(organisation.pk, "test", "key", "inside")
     renders_by_topic[new_topic] = rendered_audiences
     yield new_topic
-    del stream.RENDERERS["test"], stream.RENDERERS["test-items"]
+    del RENDERERS["test"], RENDERERS["test-items"]
 
 
-renders_by_topic: dict[stream.Topic, list[str]] = {}
+renders_by_topic: dict[Topic, list[str]] = {}
 
 
 def record_word(organisation_id: Any, word: str) -> None:
@@ -78,7 +79,7 @@ def run_async(test_body: Callable[[], Awaitable[None]]) -> None:
     asyncio.run(run_and_cancel_tasks())
 
 
-def test_change_is_rendered_once_and_sent_to_all_viewers(topic: stream.Topic) -> None:
+def test_change_is_rendered_once_and_sent_to_all_viewers(topic: Topic) -> None:
     async def story() -> None:
         # The topic renders as "<p>{event count} for {audience}</p>"; the lambda is the permission check.
         viewers = [stream._stream_fragments(topic, lambda: True) for _ in range(5)]
@@ -98,7 +99,7 @@ def test_change_is_rendered_once_and_sent_to_all_viewers(topic: stream.Topic) ->
     run_async(story)
 
 
-def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cancellation_during_listen_closes_connection(topic: Topic, monkeypatch: pytest.MonkeyPatch) -> None:
     """An unread connection accumulates notifications, which blocks its backend and then DROP DATABASE."""
     execute = psycopg.AsyncConnection.execute
     listeners: dict[int, Any] = {}  # by backend PID; a reference keeps garbage collection from closing them
@@ -126,7 +127,7 @@ def count_backends(pids: list[int]) -> int:
         return int(cursor.fetchone()[0])
 
 
-def test_streams_close_gracefully_on_shutdown(topic: stream.Topic) -> None:
+def test_streams_close_gracefully_on_shutdown(topic: Topic) -> None:
     async def story() -> None:
         open_stream = stream._stream_fragments(topic, lambda: True)
         await wait_for_frame(open_stream, lambda frame: "<p>0" in frame)
@@ -140,14 +141,12 @@ def test_streams_close_gracefully_on_shutdown(topic: stream.Topic) -> None:
     run_async(story)
 
 
-def test_time_dependent_topic_is_rerendered_for_all_viewers(
-    topic: stream.Topic, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_time_dependent_topic_is_rerendered_for_all_viewers(topic: Topic, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hub, "REFRESH_SECONDS", 0.1)
     monkeypatch.setattr(hub, "FALLBACK_POLL_SECONDS", 0.1)
-    default_renderer = stream.RENDERERS["test"]
+    default_renderer = RENDERERS["test"]
     renderings = iter(range(100))
-    stream.RENDERERS["test"] = dataclasses.replace(
+    RENDERERS["test"] = dataclasses.replace(
         default_renderer,
         render=lambda *_: f"<p>{next(renderings)}</p>",
         needs_refresh=lambda key: key == "key",
@@ -164,7 +163,7 @@ def test_time_dependent_topic_is_rerendered_for_all_viewers(
     run_async(story)
 
 
-def test_viewer_receives_only_changed_partials(topic: stream.Topic) -> None:
+def test_viewer_receives_only_changed_partials(topic: Topic) -> None:
     """This includes a viewer who joined during a render and received the full fragment afterwards."""
     old_head, main, new_head, sidebar = (
         build_partial("head", "1"),
@@ -194,8 +193,8 @@ def drain_frames(viewer: hub.Viewer) -> list[tuple[int | None, str] | None]:
     return [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
 
 
-def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stream.Topic) -> None:
-    items_topic = stream.Topic(topic.organisation_id, "test-items", "key", "inside")
+def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: Topic) -> None:
+    items_topic = Topic(topic.organisation_id, "test-items", "key", "inside")
 
     def list_events_after(seq: int) -> list[Event]:
         return list(Event.objects.filter(organisation_id=topic.organisation_id, kind="test.said").after(seq)[:3])
@@ -230,7 +229,7 @@ def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stre
     run_async(story)
 
 
-def test_slow_viewer_is_disconnected(topic: stream.Topic) -> None:
+def test_slow_viewer_is_disconnected(topic: Topic) -> None:
     async def story() -> None:
         viewer = hub.Viewer(topic)
         for seq in range(hub.MAX_QUEUED_FRAMES + 5):
@@ -243,7 +242,7 @@ def test_slow_viewer_is_disconnected(topic: stream.Topic) -> None:
     run_async(story)
 
 
-def test_stream_ends_when_permission_is_revoked(topic: stream.Topic) -> None:
+def test_stream_ends_when_permission_is_revoked(topic: Topic) -> None:
     allowed = [True]
 
     async def story() -> None:

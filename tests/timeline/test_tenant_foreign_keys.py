@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.rollbacks.models.runs import Step
+from apps.rollbacks.models import Step
 
 
 @pytest.mark.parametrize("name", ["organisation", "rollback"])

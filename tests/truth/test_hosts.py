@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from django.test import Client
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory, TokenFactory

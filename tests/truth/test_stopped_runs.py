@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario, _disable_notifications, scenario  # noqa: F401 - fixtures

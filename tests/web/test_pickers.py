@@ -16,7 +16,7 @@ from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.core.pickers.normalisation import NormalisedName, normalise_name
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.people.on_call import rotations
 from apps.web.pickers.registry import get_picker
 from tests.accounts.conftest import sign_in

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from apps.accounts.models import Organisation, Person
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 

@@ -10,7 +10,7 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import SEE
 from apps.deployments import search as release_search
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.portal.navigation.page_search import ACTIONS
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.core.task_isolation import start_thread
 from apps.incidents import events as incident_events
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.notifications.models import Notification
 from apps.portal.database import retention
 from apps.rollbacks.engine.due_query import DueQuery

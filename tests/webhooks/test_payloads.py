@@ -9,9 +9,9 @@ from apps.deployments import events as deployment_events
 from apps.deployments.services.archiving import archive_environment
 from apps.deployments.services.renaming import rename_service
 from apps.drills import lifecycle as drills
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope_changes
 from apps.incidents.lifecycle import corrections
-from apps.incidents.lifecycle import operations as incidents
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.timeline import notes
 from apps.paging import lifecycle as paging

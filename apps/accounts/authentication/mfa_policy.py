@@ -12,7 +12,7 @@ from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.events import MFA_REQUIREMENT_DISABLED, MFA_REQUIREMENT_ENABLED
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions.checks import get_permissions, get_scopes_with_permission, may
+from apps.accounts.permissions import get_permissions, get_scopes_with_permission, may
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.timeline.audit_log import record_event
 

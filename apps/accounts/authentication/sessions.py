@@ -25,7 +25,7 @@ from apps.core.hooks import HookList
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.row_security import unrestricted
-from apps.timeline.live.stream import credential_validator
+from apps.timeline.live import credential_validator
 
 _credential_revokers: HookList[Callable[[CredentialRevocation], None]] = HookList("credential revoker")
 STARTED_AT_KEY = "begun_at"  # session key: sign-in time as a Unix timestamp

@@ -1,0 +1,1 @@
+from apps.approvals.api.schemas import ApprovalRequestResponse, ApprovalStatus

@@ -12,7 +12,8 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.confirmation import confirm_request
-from apps.approvals.requests.vote_withdrawal import get_own_vote
+from apps.approvals.requests.queries import list_awaiting_vote
+from apps.approvals.requests.vote_withdrawal import get_own_vote, withdraw_vote
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.core.exceptions import InvalidInputError
 from apps.web import rest_api
@@ -56,7 +57,7 @@ def list_approvals(
     request: HttpRequest, listing: Query[ApprovalRequestListing]
 ) -> rest_api.Page[ApprovalRequestResponse]:
     """Lists the requests that you can currently approve or reject, most urgent first."""
-    pending_requests = approval_requests.list_awaiting_vote(rest_api.require_person(request))
+    pending_requests = list_awaiting_vote(rest_api.require_person(request))
     return rest_api.paginate_list(request, pending_requests, render=ApprovalRequestResponse.from_model)
 
 
@@ -101,5 +102,5 @@ def delete_vote(request: HttpRequest, id: str) -> ApprovalRequestResponse:
     rest_api.require_scope(request, rest_api.APPROVE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
-    approval_requests.withdraw_vote(get_own_vote(approval_request, person), by=person)
+    withdraw_vote(get_own_vote(approval_request, person), by=person)
     return ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk))

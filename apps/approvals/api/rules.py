@@ -8,7 +8,7 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.approvals import approver_preview, rule_lifecycle
 from apps.approvals.api.rule_schemas import EligibleApproversResponse, RuleChangeResponse, RuleResponse, RuleSerializer
 from apps.approvals.models import Rule

@@ -6,7 +6,7 @@ from ninja import Router, Status
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.baseline import review
 from apps.web import rest_api
 from apps.web.requests import Request

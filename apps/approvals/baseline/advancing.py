@@ -14,7 +14,7 @@ from django.db import connection
 
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.models import Person
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.approvals.baseline.entries import Entry, build_rule, load_changes, load_entries
 from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
 from apps.approvals.rules.descriptions import requires_approval

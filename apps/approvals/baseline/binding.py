@@ -9,7 +9,8 @@ from uuid import UUID
 
 from apps.accounts.baseline_entries import HOLDER_KINDS, EntryKind, Selector
 from apps.approvals.baseline.entries import Entry, load_entries
-from apps.approvals.requests.lifecycle import StaleRequestError, hash_content
+from apps.approvals.requests.lifecycle import hash_content
+from apps.approvals.requests.votes import StaleRequestError
 
 # These take effect at once, also for permissions that the baseline does not govern, so they must not change at all.
 ACCESS_KINDS = frozenset({EntryKind.ROLE, *HOLDER_KINDS})

@@ -14,7 +14,7 @@ from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import PendingChange, SensitiveChange
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions.checks import get_permissions, may
+from apps.accounts.permissions import get_permissions, may
 from apps.approvals import control_changes, events
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.binding import Binding
@@ -22,7 +22,8 @@ from apps.approvals.baseline.descriptions import ChangeGroup, group_changes
 from apps.approvals.baseline.entries import Entry
 from apps.approvals.baseline.unreviewed import describe_outcomes, list_unconfirmed_waivers, list_unreviewed_changes
 from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
-from apps.approvals.requests.lifecycle import StaleRequestError, hash_content, void_request
+from apps.approvals.requests.lifecycle import hash_content, void_request
+from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rules.removed_approvers import is_team_of_one, works_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny

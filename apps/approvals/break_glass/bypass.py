@@ -9,13 +9,13 @@ from django.db import transaction
 
 from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.audit import record_request_event
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
 from apps.approvals.rules.slots import join_names
@@ -82,7 +82,7 @@ def start_without_approval(
         )
     approval_request.break_glass = session
     approval_request.save(update_fields=["break_glass"])
-    close(approval_request, ApprovalState.GRANTED)
+    close_request(approval_request, ApprovalState.GRANTED)
     _record_bypass(approval_request, session, by)
     run_granted_handler(approval_request, by)
     return session

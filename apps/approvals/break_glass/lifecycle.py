@@ -17,7 +17,7 @@ from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
-from apps.accounts.permissions.checks import PermissionTarget, may
+from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals import events
 from apps.approvals.baseline.entries import load_changes
 from apps.approvals.models import BreakGlass, ControlChange
@@ -31,7 +31,7 @@ from apps.core.exceptions import (
     PermissionResult,
     deny,
 )
-from apps.people.users.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
+from apps.people.users import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 from apps.timeline.audit_log import record_event
 
 DURATION_MINUTES = 30

@@ -17,7 +17,7 @@ from apps.approvals.rules.slots import EscalationTerms, join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
-from apps.people.on_call.schedule import get_role_contacts
+from apps.people.on_call import get_role_contacts
 from apps.timeline.audit_log import SYSTEM
 
 BATCH_SIZE = 100

@@ -13,7 +13,7 @@ from apps.approvals import events, permissions, substitutes
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import acknowledgements, escalation, lapsed_votes
 from apps.approvals.requests.audit import record_request_event
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -66,7 +66,7 @@ def _expire_request(request_id: UUID) -> int:
     )
     if approval_request is None:
         return 0
-    close(approval_request, ApprovalState.EXPIRED)
+    close_request(approval_request, ApprovalState.EXPIRED)
     record_request_event(events.EXPIRED, approval_request, by=SYSTEM)
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers and handlers.expired:

@@ -90,7 +90,7 @@ def build_section(approval_request: ApprovalRequest, viewer: Person) -> Mapping[
     return handlers.section(approval_request, viewer) if handlers and handlers.section else None
 
 
-def close(approval_request: ApprovalRequest, state: ApprovalState) -> None:
+def close_request(approval_request: ApprovalRequest, state: ApprovalState) -> None:
     """Set the request's final state. The caller must hold its row lock and record the event."""
     approval_request.state = state
     approval_request.decided_at = database_now()

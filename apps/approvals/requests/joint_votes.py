@@ -16,8 +16,7 @@ from django.db import models, transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, may
 from apps.approvals import events, permissions
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import self_approval, votes

@@ -25,15 +25,10 @@ from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.escalation import create_levels
 from apps.approvals.requests.handlers import (
-    Fact,
-    close,
-    get_facts,
-    register_decision_handlers,
+    close_request,
 )
 from apps.approvals.requests.joint_votes import vote_jointly
-from apps.approvals.requests.queries import get_open_requests, list_awaiting_vote
-from apps.approvals.requests.vote_withdrawal import withdraw_vote
-from apps.approvals.requests.votes import StaleRequestError, vote_on_request
+from apps.approvals.requests.votes import vote_on_request
 from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
@@ -41,22 +36,6 @@ from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_holdings
 from apps.core.clock import database_now
 from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
-
-__all__ = [
-    "Fact",
-    "StaleRequestError",
-    "cast_vote",
-    "close",
-    "get_facts",
-    "get_open_requests",
-    "get_role_names",
-    "hash_content",
-    "list_awaiting_vote",
-    "register_decision_handlers",
-    "request_approval",
-    "void",
-    "withdraw_vote",
-]  # fmt: skip
 
 NO_APPROVAL_MESSAGE = "No approval was required in advance."
 

@@ -11,7 +11,7 @@ from django.db.models import prefetch_related_objects
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.audit import record_request_event
-from apps.approvals.requests.handlers import close
+from apps.approvals.requests.handlers import close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import run_granted_handler
 from apps.approvals.rules.slots import join_names
@@ -45,7 +45,7 @@ def grant_from_pre_approval(approval_request: ApprovalRequest, pre_approval: App
         )
     approval_request.pre_approval = pre_approval
     approval_request.save(update_fields=["pre_approval"])
-    close(approval_request, ApprovalState.GRANTED)
+    close_request(approval_request, ApprovalState.GRANTED)
     approver_names = format_approver_names(pre_approval)
     record_request_event(
         events.PRE_APPROVED,

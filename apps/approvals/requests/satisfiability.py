@@ -14,7 +14,7 @@ from apps.approvals.rules.slots import expand_slots, join_names, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission, get_unreviewed_holdings
-from apps.people.users.duplicate_accounts import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
+from apps.people.users import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 
 MAX_LISTED_NAMES = 3
 

@@ -8,12 +8,12 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.confirmation import confirm_request
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content
 from apps.approvals.states import ApprovalState
@@ -51,7 +51,7 @@ def start_without_approvers(approval_request: ApprovalRequest, ballot: Ballot, *
     vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
     approval_request = lock_request(approval_request)
-    # `may_start_without_approvers` checks this too, but an unauthorised user must get ForbiddenError before any other result.
+    # `may_start_without_approvers` checks this too, but ForbiddenError must come before any other result.
     may(by, PROPOSE, approval_request.environment).raise_if_denied()
     if approval_request.joint_id:
         raise ApplicationError("This request is part of a joint approval and cannot be started separately.")
@@ -63,13 +63,13 @@ def start_without_approvers(approval_request: ApprovalRequest, ballot: Ballot, *
         raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
 
     require_acceptance(approval_request, ballot.accepts, ballot.confirm)  # of the plan's data losses and risks
-    # The author of a request made in chat must confirm it. `may_start_without_approvers` ensured that `by` is that author.
+    # The author of a request made in chat must confirm it. The permission check ensured that `by` is that author.
     if approval_request.needs_confirmation:
         approval_request = confirm_request(approval_request, by=by)
     if approval_request.via_assistant:  # the database requires a record of who started an AI assistant's proposal
         approval_request.confirmed_by = by
         approval_request.save(update_fields=["confirmed_by"])
-    close(approval_request, ApprovalState.GRANTED)
+    close_request(approval_request, ApprovalState.GRANTED)
     require_acknowledgements(approval_request)  # from the roles that are notified instead of asked to approve
     DECISION_HANDLERS[approval_request.kind].granted(approval_request, by)
     return True

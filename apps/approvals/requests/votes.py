@@ -13,7 +13,7 @@ from apps.approvals import events, permissions
 from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.handlers import DECISION_HANDLERS, close, may_review
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request, may_review
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.vote_consumption import consume_votes
@@ -201,7 +201,7 @@ def _close_if_decided(approval_request: ApprovalRequest, by: Person, recorded_vo
 
 def mark_rejected(approval_request: ApprovalRequest, by: Person) -> None:
     """Close the request as rejected and run its handler."""
-    close(approval_request, ApprovalState.REJECTED)
+    close_request(approval_request, ApprovalState.REJECTED)
     handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers and handlers.rejected:
         handlers.rejected(approval_request, by)
@@ -209,7 +209,7 @@ def mark_rejected(approval_request: ApprovalRequest, by: Person) -> None:
 
 def mark_granted(approval_request: ApprovalRequest, by: Person) -> None:
     """Close the request as granted and record that in the audit log."""
-    close(approval_request, ApprovalState.GRANTED)
+    close_request(approval_request, ApprovalState.GRANTED)
     record_request_event(events.GRANTED, approval_request, by=by)
 
 

@@ -1,0 +1,49 @@
+from apps.approvals.rules.approvers import get_approvers, get_participants, get_people_with_login, list_approver_roles
+from apps.approvals.rules.evaluation import (
+    ApprovalTerms,
+    PolicyDecision,
+    SubjectPolicy,
+    evaluate_automatic_action,
+    evaluate_policy,
+    evaluate_situation,
+    evaluate_situations,
+)
+from apps.approvals.rules.matching import (
+    ANY_ROLE,
+    NON_PRODUCTION_KINDS,
+    PRODUCTION,
+    Assessment,
+    ChangeTarget,
+    EnvironmentScope,
+    Situation,
+    get_environment_scopes,
+    is_production,
+)
+from apps.approvals.rules.precedence import satisfies
+from apps.approvals.rules.procedures import Procedure, list_procedures, register_procedure_provider
+from apps.approvals.rules.removed_approvers import (
+    enforce_removal_cooldown,
+    explain_self_approval_cooldown,
+    is_team_of_one,
+)
+from apps.approvals.rules.slots import (
+    ApprovalRequirement,
+    EscalationTerms,
+    describe_requirement,
+    expand_slots,
+    format_approvers,
+    join_names,
+)
+from apps.approvals.rules.vocabulary import (
+    DATA_LOSS,
+    DECISIONS,
+    DESTRUCTIVE,
+    ENVIRONMENT_KINDS,
+    IMPACTS,
+    INCIDENT_IMPACTS,
+    RESTORE,
+    SEVERITIES,
+    START_KIND,
+    get_incident_impacts,
+    normalise_severity,
+)

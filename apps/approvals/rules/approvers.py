@@ -9,9 +9,9 @@ from django.db.models import OuterRef, Q, QuerySet
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import APPROVE, PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.people.users.people_picker import PeoplePicker
-from apps.web.pickers.registry import picker_factory
+from apps.accounts.permissions import may_in_any_scope
+from apps.people.users import PeoplePicker
+from apps.web.pickers import picker_factory
 
 UNUSABLE_PASSWORD_PREFIX = "!"  # noqa: S105
 

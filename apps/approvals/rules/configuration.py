@@ -8,7 +8,7 @@ from functools import cached_property
 from uuid import UUID
 
 from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
-from apps.accounts.permissions.checks import RolePermissions, load_roles
+from apps.accounts.permissions import RolePermissions, load_roles
 from apps.approvals.baseline.entries import Entry, build_rule, load_entries
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentScope, Situation

@@ -13,7 +13,7 @@ from uuid import UUID
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.rules.combination import combine
 from apps.approvals.rules.configuration import Configuration
 from apps.approvals.rules.explanation import explain_combination, explain_decision

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions.checks import RolePermissions, role_has_permission
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import RolePermissions, Scope, role_has_permission
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import Situation, rule_matches, to_candidate
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.approvals.models import Rule
-from apps.people.roles.staffing import RoleRequirement
+from apps.people.roles import RoleRequirement
 
 
 def iter_requirements(organisation_id: UUID) -> Iterator[RoleRequirement]:

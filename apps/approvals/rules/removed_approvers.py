@@ -18,7 +18,7 @@ from apps.accounts.events import (
 )
 from apps.accounts.models import Membership, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import APPROVE, PROPOSE
-from apps.accounts.permissions.actors import SCIM
+from apps.accounts.permissions import SCIM
 from apps.approvals.models import Rule
 from apps.approvals.rules.approvers import get_participants
 from apps.core.clock import database_now

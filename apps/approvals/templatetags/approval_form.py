@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from django import template
 
-from apps.accounts.authentication.reauthentication import (
-    ReauthenticationMethods,
-    get_reauthentication_methods,
-    has_recent_sign_in,
-)
+from apps.accounts.authentication import ReauthenticationMethods, get_reauthentication_methods, has_recent_sign_in
 from apps.web.requests import Request
 
 register = template.Library()

@@ -8,7 +8,7 @@ from django.utils.html import format_html
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import get_permissions
+from apps.accounts.permissions import get_permissions
 from apps.approvals.baseline import review
 
 register = template.Library()

@@ -1,0 +1,10 @@
+from apps.approvals.views.approval_requests import (
+    PendingApprovals,
+    build_decision_context,
+    get_approval_request,
+    load_pending_approvals,
+    may_view_request,
+)
+from apps.approvals.views.forms import ReminderForm, VoteForm, read_submitted_vote
+from apps.approvals.views.request_card import CARD_PREFETCHES, MAX_LISTED_ROLES, build_card, build_preview_card
+from apps.approvals.views.rule_forms import CheckboxListField

@@ -12,25 +12,28 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in, save_pending_form
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in, save_pending_form
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import can_see, filter_visible_to
+from apps.accounts.permissions import can_see, filter_visible_to, may
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
-from apps.approvals.requests import acknowledgements, lifecycle
+from apps.approvals.requests import acknowledgements, lifecycle, vote_withdrawal
 from apps.approvals.requests.confirmation import confirm_request
-from apps.approvals.requests.handlers import build_section, may_review
-from apps.approvals.requests.queries import keep_one_per_decision, list_recent_votes
+from apps.approvals.requests.handlers import build_section, get_facts, may_review
+from apps.approvals.requests.queries import (
+    get_open_requests,
+    keep_one_per_decision,
+    list_awaiting_vote,
+    list_recent_votes,
+)
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.approvals.views.forms import VoteForm, read_submitted_vote
 from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
-from apps.people.sign_in.allauth_adapter import get_next_url
-from apps.people.sign_in.inline_reauthentication import verify_inline_password
+from apps.people.sign_in import get_next_url, verify_inline_password
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -54,10 +57,10 @@ def approval_request_list(request: Request) -> HttpResponse:
 
 
 def load_pending_approvals(person: Person) -> PendingApprovals:
-    awaiting_vote = lifecycle.list_awaiting_vote(person)
+    awaiting_vote = list_awaiting_vote(person)
     visible_requests = [
         approval_request
-        for approval_request in lifecycle.get_open_requests(person.organisation_id)
+        for approval_request in get_open_requests(person.organisation_id)
         if can_see(person, approval_request) and may(person, SEE_INTERNAL, approval_request)
     ]
     # Requests that are approved together are listed once. The first is kept, so `awaiting_vote` takes precedence.
@@ -101,7 +104,7 @@ def build_decision_context(request: Request, approval_request: ApprovalRequest) 
     return {
         "approval_request": approval_request,
         "approval_card": build_card(approval_request),
-        "facts": lifecycle.get_facts(approval_request),
+        "facts": get_facts(approval_request),
         "permission": permission,
         "own_vote": own_vote,
         "may_withdraw_request": is_control_change and is_requester,
@@ -143,7 +146,7 @@ def confirm_own_request(request: Request, pk: UUID) -> HttpResponse:
 def withdraw_vote(request: Request, pk: UUID) -> HttpResponse:
     """Withdraw the user's own vote. This cannot start anything, so it needs no reauthentication."""
     approval_request = get_approval_request(request, pk)
-    lifecycle.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
+    vote_withdrawal.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
     messages.info(request, "Your decision was withdrawn. You can approve or reject again.")
     return redirect(get_next_url(request, default=reverse("approvals:detail", args=[approval_request.pk])))
 

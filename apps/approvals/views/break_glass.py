@@ -10,11 +10,10 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, may, may_in_any_scope
 from apps.approvals.break_glass import bypass
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import BreakGlass

@@ -18,9 +18,8 @@ from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, split_lines
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.core.pickers.picker import Picker
-from apps.people.roles.staffing import find_unused_roles
-from apps.people.roles.widgets import RoleCheckboxes
-from apps.web.pickers.registry import get_picker
+from apps.people.roles import RoleCheckboxes, find_unused_roles
+from apps.web.pickers import get_picker
 
 
 class CheckboxListField(forms.MultipleChoiceField):

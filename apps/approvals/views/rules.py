@@ -10,11 +10,10 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
 from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.approver_preview import build_preview, parse_query
 from apps.approvals.baseline.descriptions import group_changes
@@ -28,9 +27,9 @@ from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.views.rule_forms import ApproverPreviewForm, RuleForm, get_rule_initial
 from apps.core.forms import capture_form_errors
 from apps.core.pickers.picker import Picker
-from apps.people.sign_in.allauth_adapter import get_next_url
+from apps.people.sign_in import get_next_url
 from apps.web import rest_api
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
 APPROVAL_REQUIRED_MESSAGE = (

@@ -8,9 +8,9 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.baseline import review
 from apps.approvals.rules.removed_approvers import works_alone
 from apps.core.exceptions import ApplicationError

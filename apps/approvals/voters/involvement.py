@@ -19,7 +19,7 @@ from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import list_open_slots
-from apps.people.users.duplicate_accounts import DISTINCTION_HINT_MESSAGE, MATCH_LABELS, get_cached_duplicates
+from apps.people.users import DISTINCTION_HINT_MESSAGE, MATCH_LABELS, get_cached_duplicates
 from apps.timeline.audit_log import record_event
 
 ROLLBACK_START_KIND = "rollback.start"

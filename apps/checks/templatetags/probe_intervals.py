@@ -6,8 +6,8 @@ from uuid import UUID
 from django import template
 
 from apps.checks.probe_interval import describe_intervals
-from apps.health.samples.readings import list_latest_rounds
-from apps.releases.views.service_page import EnvironmentPanel
+from apps.health.samples import list_latest_rounds
+from apps.releases.views import EnvironmentPanel
 
 register = template.Library()
 

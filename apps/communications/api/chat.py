@@ -7,7 +7,7 @@ from typing import Annotated
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.chat import accounts, role_mentions, threads
 from apps.communications.api.schemas import (
     ChatAccountResponse,
@@ -16,7 +16,7 @@ from apps.communications.api.schemas import (
     MentionPolicyResponse,
 )
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.notifications.models import ChatAccount
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection

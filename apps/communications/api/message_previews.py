@@ -9,12 +9,9 @@ from ninja import Field, Router
 from apps.communications.template_preview import TemplateRenderer
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import permissions
-from apps.playbooks.definition.guidance import Message
-from apps.playbooks.definition.vocabulary import Audience
-from apps.playbooks.editor import drafts
-from apps.playbooks.editor.message_preview import Delivery, list_placeholders
-from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
-from apps.playbooks.file_format.parser import parse
+from apps.playbooks.definition import Audience, Message
+from apps.playbooks.editor import STARTER_PLAYBOOK, Delivery, get_content, list_placeholders
+from apps.playbooks.file_format import MAX_TEXT_LENGTH, parse
 from apps.playbooks.models import Playbook
 from apps.timeline.models import Visibility
 from apps.web import rest_api
@@ -69,10 +66,10 @@ def create_message_preview(request: Request, body: MessageToPreview) -> MessageP
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     permissions.may_edit(rest_api.require_person(request), request.organisation).raise_if_denied()
     # The playbook determines the available placeholders. Without one, use the template for new playbooks.
-    content = drafts.STARTER_PLAYBOOK
+    content = STARTER_PLAYBOOK
     if body.playbook is not None:
         playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
-        content = drafts.get_content(playbook)
+        content = get_content(playbook)
     definition = parse(content)
 
     unnamed_message = Message("", Audience(body.audience), body.text, body.channel.strip(), body.subject.strip())

@@ -7,14 +7,13 @@ from typing import Annotated
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import filter_by_visibility, filter_visible_to, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, filter_visible_to, get_internal_visibility, may
 from apps.communications.api.schemas import NotificationChannelResponse, NotificationResponse, NotificationRuleResponse
 from apps.communications.channels import get_channel_inventory
 from apps.communications.incidents import routes
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.models.incidents import Client
+from apps.incidents.models import Client
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 from apps.status_pages.models import Route, RouteTiming

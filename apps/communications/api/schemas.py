@@ -8,7 +8,7 @@ from uuid import UUID
 from pydantic import Field
 
 from apps.chat.models import MentionPolicy
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import ChatAccount, Notification
 from apps.paging.pagerduty_incidents import get_reference
 from apps.providers.models import Connection

@@ -1,0 +1,1 @@
+from apps.communications.approvals.reachability import find_unreachable_approvers

@@ -6,24 +6,20 @@ from collections.abc import Iterable, Sequence
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, get_scope
 from apps.approvals.events import REMINDER_SENT
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.requests.reminders import MIN_REMINDER_INTERVAL
-from apps.approvals.requests.self_approval import needs_no_approvers
-from apps.approvals.rules.slots import format_approvers
+from apps.approvals.requests import MIN_REMINDER_INTERVAL, get_role_names, needs_no_approvers
+from apps.approvals.rules import format_approvers
 from apps.chat import group_progress
 from apps.communications.approvals.reachability import get_pending_approvers
-from apps.incidents.page.labels import get_label
+from apps.incidents.page import get_label
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
-from apps.people.on_call import schedule
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.commits.code_changes import find_fetched_changes
-from apps.rollbacks.outcomes.effects import get_planned_effects
-from apps.rollbacks.planning.remarks import list_remarks
+from apps.people.on_call import format_on_call_names
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import find_fetched_changes, get_planned_effects
+from apps.rollbacks.planning import list_remarks
 from apps.timeline.models import Event
 
 MAX_CHANGE_SUMMARIES = 3
@@ -43,7 +39,7 @@ class ApprovalMessage:
         self.code_changes = {request: find_fetched_changes(request) for request in requests}
         self.remarks = {request: list_remarks(request) for request in requests}
         self.other_effects = [] if self.status else _list_other_effects(first)
-        self.on_call_text = schedule.format_on_call_names(first.organisation_id, list_roles(requests))
+        self.on_call_text = format_on_call_names(first.organisation_id, list_roles(requests))
         self.origin_text = _describe_assistant_origin(first)
         deadline = format_deadline(requests)
         if all(map(needs_no_approvers, requests)):

@@ -11,14 +11,13 @@ from django.db.models import Q
 
 from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, get_visibility
+from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.reminders import format_slot_roles
-from apps.approvals.rules.slots import join_names
+from apps.approvals.requests import format_slot_roles
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.voters import list_open_slots
+from apps.approvals.voters import list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.chat.models import LiveMessageKind
@@ -28,7 +27,7 @@ from apps.communications.approvals.reachability import get_pending_approvers, li
 from apps.communications.channels import format_channel_name
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import ENVIRONMENT_CHANGED
-from apps.incidents.lifecycle.terms import is_urgent
+from apps.incidents.lifecycle import is_urgent
 from apps.notifications.events import DEVICE_ADDED
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.personal_messages import RecipientChannels, notify_people
@@ -37,7 +36,7 @@ from apps.notifications.scoped_channels import (
     list_connections,
     list_run_connections,
 )
-from apps.people.on_call import schedule
+from apps.people.on_call import get_role_contacts
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -123,7 +122,7 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
     `requests` are approved together, and `people` is everyone who is notified of them.
     """
     first = requests[0]
-    contacts = schedule.get_role_contacts(
+    contacts = get_role_contacts(
         first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
     )
     on_call_ids = {person.pk for group in contacts.values() for person in group.people}

@@ -10,12 +10,11 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings, list_open_slots
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.notifications.scoped_channels import list_connections

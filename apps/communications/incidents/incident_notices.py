@@ -17,28 +17,33 @@ from django.db.models.functions import Now
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_environment_ids, get_environments, list_affected_environments
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.models import Notification
 from apps.status_pages import status_labels
 from apps.status_pages.models import NotifiedRecipient, NotifiedStatus, Route, Subscription
 from apps.status_pages.route_matching import list_eligible_routes
-from apps.status_pages.subscribers import mailing
-from apps.status_pages.subscribers.notices import Notice, send_notice
-from apps.status_pages.subscribers.past_recipients import (
+from apps.status_pages.subscribers import (
+    Notice,
     PastRecipient,
     Recipient,
+    can_still_view,
     get_destinations,
+    get_follower_emails,
     get_records,
     list_past_recipients,
+    send_notice,
 )
-from apps.status_pages.updates import resolution
-from apps.status_pages.updates.approval import get_required_approval
-from apps.status_pages.updates.posting import lock_incident
+from apps.status_pages.updates import (
+    find_audience_awaiting_resolution,
+    get_required_approval,
+    get_resolution_text,
+    lock_incident,
+)
 from apps.timeline.consumers import is_pending
 from apps.timeline.models import Event, Visibility
 
@@ -138,7 +143,7 @@ def _select_notices(incident: Incident) -> dict[Notice, list[PastRecipient]]:
 
 def _list_outdated_recipients(incident: Incident) -> list[PastRecipient]:
     """Return those who were told that the open incident affects them although it does not, or the reverse."""
-    unrecovered = [row.environment for row in scope.list_affected_environments(incident) if row.recovered_at is None]
+    unrecovered = [row.environment for row in list_affected_environments(incident) if row.recovered_at is None]
     unrecovered_service_ids = {environment.service_id for environment in unrecovered}
     routes = list_eligible_routes(incident, Visibility.PUBLIC)  # the notification rules that match the incident now
     ever_affected_destinations = get_destinations(routes)
@@ -149,7 +154,7 @@ def _list_outdated_recipients(incident: Incident) -> list[PastRecipient]:
     def is_outdated(past: PastRecipient) -> bool:
         was_told_affected = past.status == NotifiedStatus.AFFECTED
         if isinstance(past.recipient, Subscription):  # already filtered by `outdated_emails`
-            return was_told_affected or mailing.can_still_view(past.recipient, incident)
+            return was_told_affected or can_still_view(past.recipient, incident)
         if was_told_affected:
             return past.destination not in ever_affected_destinations
         return past.destination in still_affected_destinations
@@ -167,12 +172,12 @@ def _get_outdated_emails(incident: Incident, unrecovered: list[Environment]) -> 
     told_unaffected = set(emails.exclude(status=NotifiedStatus.AFFECTED)) - told_affected
     outdated = set()
     if told_unaffected:
-        still_affected = mailing.get_follower_emails(incident, unrecovered)
+        still_affected = get_follower_emails(incident, unrecovered)
         outdated |= told_unaffected & still_affected
     # An environment that has recovered was still affected, so only a removed one makes "affected" untrue.
     if removed := _list_removed_environments(incident):
-        current_followers = mailing.get_follower_emails(incident, scope.get_environments(incident))
-        former_followers = mailing.get_follower_emails(incident, removed) - current_followers
+        current_followers = get_follower_emails(incident, get_environments(incident))
+        former_followers = get_follower_emails(incident, removed) - current_followers
         outdated |= told_affected & former_followers
     return outdated
 
@@ -180,7 +185,7 @@ def _get_outdated_emails(incident: Incident, unrecovered: list[Environment]) -> 
 def _list_removed_environments(incident: Incident) -> list[Environment]:
     removals = Event.objects.filter(build_incident_filter(incident.pk), kind=events.ENVIRONMENT_REMOVED.name)
     removed_ids = set(removals.values_list("subject_id", flat=True))
-    return list(Environment.objects.filter(pk__in=removed_ids).exclude(pk__in=scope.get_environment_ids(incident)))
+    return list(Environment.objects.filter(pk__in=removed_ids).exclude(pk__in=get_environment_ids(incident)))
 
 
 def _needs_approval(incident: Incident) -> bool:
@@ -190,19 +195,19 @@ def _needs_approval(incident: Incident) -> bool:
 
 def _select_resolution_notice(incident: Incident) -> dict[Notice, list[PastRecipient]]:
     """Return `{resolved notice: recipients}` for those who have not heard that the incident ended, or else {}."""
-    if resolution.find_audience_awaiting_resolution(incident):  # a regular resolution update is still to come
+    if find_audience_awaiting_resolution(incident):  # a regular resolution update is still to come
         return {}
     subscriber_records = get_records(incident).filter(route=None)  # the other records are for notification rules
     uninformed_subscribers = subscriber_records.exclude(status=NotifiedStatus.ENDED)
     emails = set(uninformed_subscribers.values_list("subscription__email", flat=True))
     recipients = []
     for past in list_past_recipients(incident, subscriber_emails=emails):
-        may_view = isinstance(past.recipient, Route) or mailing.can_still_view(past.recipient, incident)
+        may_view = isinstance(past.recipient, Route) or can_still_view(past.recipient, incident)
         if may_view and past.status != NotifiedStatus.ENDED:
             recipients.append(past)
     if not recipients:
         return {}
-    notice = Notice(NotifiedStatus.ENDED, IncidentState.RESOLVED.label, resolution.get_resolution_text(incident))
+    notice = Notice(NotifiedStatus.ENDED, IncidentState.RESOLVED.label, get_resolution_text(incident))
     return {notice: recipients}
 
 

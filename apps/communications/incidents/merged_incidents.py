@@ -6,7 +6,7 @@ resolved together with the survivor.
 
 from __future__ import annotations
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.models import Notification
 from apps.paging.models import LinkedIncident

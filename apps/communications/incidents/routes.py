@@ -12,17 +12,16 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.chat.role_mentions import resolve_mentions
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
-from apps.incidents.models.incidents import Client
+from apps.incidents.models import Client
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider
@@ -37,10 +36,13 @@ from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.status_labels import MessageText
-from apps.status_pages.subscribers import past_recipients
-from apps.status_pages.updates.playbook_messages import list_status_page_entries
-from apps.status_pages.updates.posting import AUDIENCE_LABELS, list_receiving_audiences
-from apps.status_pages.updates.resolution import get_resolution_text
+from apps.status_pages.subscribers import list_past_recipients, record_message, record_update
+from apps.status_pages.updates import (
+    AUDIENCE_LABELS,
+    get_resolution_text,
+    list_receiving_audiences,
+    list_status_page_entries,
+)
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
@@ -144,7 +146,7 @@ def _resolve_for_past_routes(update: Update) -> int:
     if update.phase != IncidentState.RESOLVED:
         return 0
     queued_count = 0
-    for past_recipient in past_recipients.list_past_recipients(update.incident, subscriber_emails=()):
+    for past_recipient in list_past_recipients(update.incident, subscriber_emails=()):
         route = past_recipient.recipient
         assert isinstance(route, Route)  # the empty `subscriber_emails` excludes subscribers
         is_in_audience = route.audience in list_receiving_audiences(update.audience)
@@ -155,7 +157,7 @@ def _resolve_for_past_routes(update: Update) -> int:
         subject = f"{update.phase_label}: {past_recipient.title}"
         message = MessageText(subject, f"{subject}\n{get_resolution_text(update.incident)}")
         queued_count += _queue_message(route, update, message, mentions=[])
-        past_recipients.record_message(update.incident, [route], NotifiedStatus.ENDED, title=past_recipient.title)
+        record_message(update.incident, [route], NotifiedStatus.ENDED, title=past_recipient.title)
     return queued_count
 
 
@@ -165,7 +167,7 @@ def _queue_for_route(route: Route, update: Update) -> int:
     mentions = resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else []
     queued_count = _queue_message(route, update, build_route_message(update, route.audience), mentions)
     if queued_count:
-        past_recipients.record_update(update, [route])
+        record_update(update, [route])
     return queued_count
 
 

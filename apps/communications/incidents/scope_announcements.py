@@ -8,21 +8,21 @@ from uuid import UUID
 
 from django.conf import settings
 
-from apps.accounts.permissions.scopes import Scope
+from apps.accounts.permissions import Scope
 from apps.chat.incident_channels import request_channel
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.incidents.events import ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, MOVED
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.providers.models import Connection
 from apps.status_pages import status_labels
 from apps.status_pages.models import NotifiedStatus
 from apps.status_pages.route_matching import has_eligible_route
-from apps.status_pages.subscribers.past_recipients import list_past_recipients, record_message
-from apps.status_pages.updates.posting import lock_incident
+from apps.status_pages.subscribers import list_past_recipients, record_message
+from apps.status_pages.updates import lock_incident
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -47,7 +47,7 @@ def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
 
     `change` is the audit events of that edit, one per environment.
     """
-    affected_ids = set(scope.get_environment_ids(incident))
+    affected_ids = set(get_environment_ids(incident))
     changed_ids = {UUID(event.subject_id) for event in change}
     added_ids = changed_ids & affected_ids
     is_move = any(event.kind == MOVED.name for event in change)

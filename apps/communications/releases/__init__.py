@@ -1,0 +1,1 @@
+from apps.communications.releases.failed_verifications import list_authors

@@ -5,18 +5,17 @@ from __future__ import annotations
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.releases.failed_verifications import add_fallback_recipients, filter_authorised, list_authors
 from apps.deployments.events import DEPLOYMENT_BLOCKED
-from apps.deployments.models.services import Pin
+from apps.deployments.models import Pin
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE
-from apps.releases.tracking.pin_approvals import list_pin_requests
-from apps.releases.tracking.pin_sync import get_blocked_deployments
-from apps.rollbacks.models.runs import Rollback
+from apps.releases.tracking import get_blocked_deployments, list_pin_requests
+from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 

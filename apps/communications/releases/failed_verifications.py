@@ -10,14 +10,11 @@ from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, PROPOSE
-from apps.accounts.permissions.checks import list_roles_with_permission
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, get_scope, list_roles_with_permission
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import DEPLOYMENT_REGISTERED, VERIFICATION_FAILED, VERIFICATION_INCONCLUSIVE
-from apps.deployments.models.configuration import format_variables
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, format_variables
 from apps.deployments.permissions import may_see_releases
 from apps.detection.failed_verifications import filter_events, find_reported_failure
 from apps.detection.one_click_rollback import may_roll_back
@@ -25,7 +22,7 @@ from apps.health.models import ReleaseObservation
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE
-from apps.people.on_call import schedule
+from apps.people.on_call import list_on_call
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -45,7 +42,7 @@ def notify_of_failure(event: Event) -> None:
     deployment = failure.deployment
     environment = deployment.environment
     is_live = environment.live_id == deployment.pk
-    shifts = schedule.list_on_call(environment.organisation_id)
+    shifts = list_on_call(environment.organisation_id)
     on_call = filter_authorised([shift.person for shift in shifts], environment)
     recipients = filter_authorised([*on_call, *list_authors(deployment)], environment)
     audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.conf import settings
 
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
@@ -12,7 +12,7 @@ from apps.communications.runs.run_messages import describe_deploy_block
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_run_connections
 from apps.rollbacks import events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StageState
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterable
 from django.conf import settings
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
+from apps.accounts.permissions import Visibility, get_internal_visibility, get_scope
 from apps.chat import group_progress
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
@@ -18,8 +17,8 @@ from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
 from apps.rollbacks import group_events
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.outcomes.effects import get_effects
+from apps.rollbacks.models import RollbackGroup
+from apps.rollbacks.outcomes import get_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -8,21 +8,20 @@ from django.conf import settings
 from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope, get_scope
-from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
+from apps.accounts.permissions import Scope, Visibility, get_internal_visibility, get_scope
 from apps.communications.releases.failed_verifications import build_notice_filter
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import REOPENED, RESOLVED
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.paging.lifecycle import find_stop_reason
 from apps.rollbacks import events as run_events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -8,26 +8,23 @@ from dataclasses import dataclass
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import Visibility as ScopeVisibility
+from apps.approvals.rules import join_names
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.health.status import get_health
 from apps.notifications.outbox import fit_subject
-from apps.playbooks.definition.effects import Operation
-from apps.releases.tracking.live_release import get_active_pin
+from apps.playbooks.definition import Operation
+from apps.releases.tracking import get_active_pin
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.interventions.failure_summary import build_summary, load_summary
-from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
-from apps.rollbacks.outcomes.effects import get_effects
-from apps.rollbacks.planning.effect_types import EffectOutcome, Effects
-from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.rollbacks.interventions import build_summary, list_options, load_summary
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_effects, get_losses, prefetch_loss_data
+from apps.rollbacks.planning import EffectOutcome, Effects, load_plan
+from apps.rollbacks.progress import list_active_toggles
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.verification import effectiveness
-from apps.status_pages.updates.message_templates import list_templates
+from apps.rollbacks.verification import find_effectiveness_event, get_unassessed_runs
+from apps.status_pages.updates import list_templates
 from apps.timeline.models import Visibility
 
 STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
@@ -151,9 +148,9 @@ def _is_automatic(run: Rollback) -> bool:
 
 def describe_effectiveness(run: Rollback) -> list[str]:
     """State whether a rollback helped. The assessment needs at least three minutes of measurements."""
-    if result := effectiveness.find_effectiveness_event(run):
+    if result := find_effectiveness_event(run):
         return [result.text]
-    if effectiveness.get_unassessed_runs().filter(pk=run.pk).exists():
+    if get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
     is_completed_rollback = run.kind == "rollback" and run.state == RollbackState.SUCCEEDED
     return (

@@ -8,15 +8,14 @@ from itertools import takewhile
 from django.conf import settings
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
 from apps.communications.runs.run_messages import format_ended_message, format_ended_subject, format_started_message
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models import NOTIFICATION_ROLES
 from apps.notifications.scoped_channels import list_run_connections
 from apps.rollbacks import events
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import RollbackState, StepState
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -16,11 +16,10 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope, get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, get_internal_visibility
-from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
+from apps.accounts.permissions import FULL_VISIBILITY, Scope, get_internal_visibility, get_scope
+from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.chat import group_progress
 from apps.chat.threads import enqueue_in_thread
@@ -30,8 +29,8 @@ from apps.communications.runs.run_messages import StoppedMessage, build_stopped_
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.incidents.lifecycle.terms import is_urgent
-from apps.incidents.models.incidents import Incident
+from apps.incidents.lifecycle import is_urgent
+from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider, is_email_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import NotificationFields
@@ -39,15 +38,14 @@ from apps.notifications.personal_messages import RecipientChannels, notify_peopl
 from apps.notifications.scoped_channels import list_run_connections
 from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
-from apps.people.on_call import schedule
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.rollbacks import events, group_events
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.approval_rules import list_operator_roles
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.planning import list_operator_roles
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.status_pages.models import RouteTiming
 from apps.status_pages.route_matching import list_eligible_routes
@@ -229,7 +227,7 @@ def _list_recipients(runs: Sequence[Rollback]) -> list[Person]:
         organisation_id=organisation_id, active=True, role_assignments__role__slug__in=operator_roles
     )
 
-    recipients = [duty.person for duty in schedule.list_on_call(organisation_id)]
+    recipients = [duty.person for duty in list_on_call(organisation_id)]
     if commander := runs[0].incident.commander:
         recipients.insert(0, commander)
     recipients.extend(operators.order_by("name").select_related("user", "organisation"))

@@ -4,9 +4,8 @@ from django import template
 
 from apps.accounts.models import Organisation
 from apps.communications.template_preview import TemplateRenderer
-from apps.playbooks.definition.guidance import Message
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.editor.message_preview import MessagePreview
+from apps.playbooks.definition import Definition, Message
+from apps.playbooks.editor import MessagePreview
 
 register = template.Library()
 

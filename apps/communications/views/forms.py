@@ -6,17 +6,17 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.approvals.views.rule_forms import CheckboxListField
+from apps.approvals.views import CheckboxListField
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.name_lists import parse_emails
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models.incidents import Client, Severity
+from apps.incidents.models import Client, Severity
 from apps.notifications.formats import supports_notifications
-from apps.playbooks.editor.form_fields import ListField
+from apps.playbooks.editor import ListField
 from apps.providers.models import Connection
 from apps.status_pages.models import RouteTiming
 from apps.timeline.models import Visibility
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 
 class RouteForm(forms.Form):

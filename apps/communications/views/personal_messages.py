@@ -12,16 +12,17 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
-from apps.accounts.authentication.sessions import describe_user_agent
+from apps.accounts.authentication import describe_user_agent
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.approvals.views.approval_requests import get_approval_request
+from apps.accounts.permissions import may
+from apps.approvals.views import get_approval_request
 from apps.communications.approvals import reachability
 from apps.communications.sample_message import send_test_notification
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
+from apps.notifications import people
 from apps.notifications.models import Device, PersonalChannel
-from apps.notifications.people import devices, preferences
+from apps.notifications.people import update_preferences
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -76,7 +77,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
                 phone = form.cleaned_data.pop("phone")
                 if "phone" in form.data:  # clients that omit the field leave it unchanged
                     lifecycle.change_contact(request.person, phone=phone, by=request.person)
-                preferences.update_preferences(request.person, **form.cleaned_data)
+                update_preferences(request.person, **form.cleaned_data)
         except InvalidInputError as error:
             form.add_error(error.extra.get("field"), error.message)
         else:
@@ -89,7 +90,7 @@ def save_notification_settings(request: Request) -> HttpResponse:
 def register_device(request: Request) -> HttpResponse:
     browser_name = describe_user_agent(request.headers.get("User-Agent", ""))
     push_subscription = clean_or_raise(PushSubscriptionForm(request.POST))
-    device = devices.register_device(request.person, name=browser_name, **push_subscription)
+    device = people.register_device(request.person, name=browser_name, **push_subscription)
     messages.success(request, f"Push notifications enabled on {device.name}. Send a test notification to verify.")
     return redirect("communications:notification_settings")
 
@@ -97,7 +98,7 @@ def register_device(request: Request) -> HttpResponse:
 @require_POST
 def remove_device(request: Request, pk: UUID) -> HttpResponse:
     device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
-    devices.deactivate_device(device, by=request.person)
+    people.deactivate_device(device, by=request.person)
     messages.info(request, f"Push notifications disabled on {device.name}.")
     return redirect("communications:notification_settings")
 
@@ -135,8 +136,8 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
     }
     context = {
         "form": form or NotificationSettingsForm(initial=initial),
-        "devices": devices.list_active_devices(person),
-        "application_server_key": devices.get_application_server_key(),
+        "devices": people.list_active_devices(person),
+        "application_server_key": people.get_application_server_key(),
         **reachability.get_person_context(person, viewer=person),
     }
     return render(request, "communications/notification_settings.html", context, status=status)

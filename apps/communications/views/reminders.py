@@ -9,9 +9,8 @@ from django.http import HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from apps.approvals.requests import reminders
-from apps.approvals.views.approval_requests import get_approval_request
-from apps.approvals.views.forms import ReminderForm
+from apps.approvals.requests import remind_approvers
+from apps.approvals.views import ReminderForm, get_approval_request
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.approvals.reachability import find_unreachable_approvers
 from apps.web.requests import Request
@@ -22,7 +21,7 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     """Remind the approvers who have not voted. The form may limit this to one required vote, by its position."""
     approval_request = get_approval_request(request, pk)
     vote_position = ReminderForm(request.POST).get_position()
-    role_names = reminders.remind_approvers(approval_request, by=request.person, slot_position=vote_position)
+    role_names = remind_approvers(approval_request, by=request.person, slot_position=vote_position)
     if channels := describe_reminder_channels(approval_request, vote_position):
         messages.info(request, f"Sending a reminder to {role_names}: {'; '.join(channels)}.")
     else:

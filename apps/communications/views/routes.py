@@ -10,8 +10,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import filter_by_visibility, filter_visible_to
+from apps.accounts.permissions import filter_by_visibility, filter_visible_to, may
 from apps.chat import accounts, role_mentions, threads
 from apps.communications.channels import Channel, get_channel_inventory
 from apps.communications.incidents import routes as notification_routes
@@ -20,14 +19,14 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.incidents.views import get_internal_incident, render_incident_page
 from apps.notifications.models import Notification
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
 from apps.status_pages.models import Route, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
-from apps.status_pages.subscribers import mailing
+from apps.status_pages.subscribers import REASON_PREFIX, count_emails_by_state
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -127,7 +126,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
-    notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=mailing.REASON_PREFIX)
+    notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=REASON_PREFIX)
     notifications = filter_by_visibility(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"
@@ -152,7 +151,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
         "unnotified_routes": unnotified_routes,
         "may_post_update": may_post_update(request.person, incident),
         "linked_incidents": pagerduty_incidents.list_references(incident),
-        "email_counts": mailing.count_emails_by_state(incident.pk),
+        "email_counts": count_emails_by_state(incident.pk),
     }
     return render_incident_page(request, "communications/notification_log.html", incident, context)
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from django import template
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.inbox import build_inbox
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 
 register = template.Library()

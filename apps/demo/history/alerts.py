@@ -9,10 +9,10 @@ from datetime import datetime
 
 from apps.accounts.models import Person
 from apps.demo.history.clock import backdated
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection import alert_rules
 from apps.detection.alerts import ingest_alerts
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from rollback_portal.sdk.alerts import Alert

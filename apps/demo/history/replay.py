@@ -21,12 +21,11 @@ from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import PLAYBOOK, replay_group, replay_rollback
 from apps.demo.history.verification import Outage, verify_release
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Environment, VerificationState
 from apps.drills import lifecycle as drills
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import Playbook

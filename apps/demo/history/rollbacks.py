@@ -17,21 +17,19 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.demo.history.clock import backdated, django_clock_at
 from apps.demo.history.data import RollbackResult
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
-from apps.rollbacks import causes, checklists, commands, events, recovery
+from apps.rollbacks import causes, checklists, commands, events, proposals, recovery
 from apps.rollbacks.engine import attempts, served_release
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import proposals as group_proposals
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.changes import describe_failure, get_changes
 from apps.rollbacks.outcomes.effects import store_effects
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import transition_run, transition_step
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
@@ -53,7 +51,7 @@ def replay_rollback(
     with transaction.atomic():  # no worker may see the run before it has ended
         # Backdate only Django's clock here: Postgres compares the request's expiry with the real time.
         with django_clock_at(timestamp):
-            run = proposing.propose(proposal_input, plan_draft)
+            run = proposals.propose(proposal_input, plan_draft)
         _backdate_proposal(run, timestamp)
         with backdated(approved_at):
             for approver in _list_approvers(run, people):
@@ -107,10 +105,10 @@ def _prepare(
     revision = Playbook.objects.get(organisation=incident.organisation, slug=PLAYBOOK).published
     assert revision is not None
     with backdated(timestamp):
-        target = proposing.select_target(
+        target = proposals.select_target(
             scope.focus_on_environment(incident, environment), revision, None
         )  # the default release
-        return proposing.prepare(
+        return proposals.prepare(
             incident,
             by=people["on-call-engineer"],
             revision=revision,

@@ -7,7 +7,7 @@ from apps.databases.models import BaselineStatus, SchemaBaseline
 from apps.databases.reading import read_now
 from apps.databases.sources import get_active_bindings
 from apps.demo.teams import Team
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 
 def backfill_schema_baselines(team: Team) -> None:

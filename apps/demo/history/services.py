@@ -8,8 +8,7 @@ from typing import Any, NamedTuple
 from apps.accounts.models import Organisation
 from apps.demo.history.data import REGIONS, SCENARIO_SERVICE, SERVICES
 from apps.demo.teams import ServiceSpec
-from apps.deployments.models.monitoring import MonitoringChange
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, MonitoringChange, Service
 from apps.deployments.services import lifecycle
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM

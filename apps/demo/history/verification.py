@@ -9,7 +9,7 @@ from random import Random
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.definition import list_paths
 from apps.health.models import VerificationSample
 from apps.releases.verification import observations

@@ -12,14 +12,13 @@ from django.urls import reverse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.core.clock import database_now
 from apps.deployments import permissions
 from apps.deployments.freezes import lifting
-from apps.deployments.models.freeze_schedule import ScheduleInput
-from apps.deployments.models.freezes import FreezeQuerySet, FreezeState
-from apps.deployments.models.services import Freeze
-from apps.deployments.services import lifecycle
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.freezes.lifting import request_lift
+from apps.deployments.models import Freeze, FreezeQuerySet, FreezeState, ScheduleInput
 from apps.deployments.services.lookup import resolve_scope
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -150,7 +149,7 @@ def create_freeze(request: Request, body: NewFreeze) -> Status[FreezeResponse]:
     """Freezing `rollbacks` is the kill switch. It is in effect by the time the response is returned."""
     rest_api.require_scope(request, rest_api.ADMIN)
     service, environment = resolve_scope(request, body.service, body.environment)
-    freeze = lifecycle.start_freeze(
+    freeze = start_freeze(
         request.organisation,
         by=rest_api.require_person(request),
         stops=body.stops,
@@ -176,7 +175,7 @@ def create_lifting(request: Request, id: str, body: FreezeLiftRequest) -> Status
     rest_api.require_scope(request, rest_api.ADMIN)
     freeze = rest_api.get_or_404(_get_queryset(), request, pk=id)
     person = rest_api.require_person(request)
-    lifecycle.request_lift(freeze, by=person, reason=body.reason, series=body.series, occurrence_start=body.occurrence)
+    request_lift(freeze, by=person, reason=body.reason, series=body.series, occurrence_start=body.occurrence)
     freeze = rest_api.get_or_404(_get_queryset(), request, pk=id)
     return Status(202, FreezeResponse.from_model(freeze, database_now()))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.conf import settings
 from django.urls import reverse
 
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.web import rest_api
 from apps.web.requests import Request
 

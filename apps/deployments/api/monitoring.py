@@ -6,7 +6,7 @@ from typing import Self
 
 from pydantic import Field
 
-from apps.deployments.models.monitoring import (
+from apps.deployments.models import (
     MAX_INTERVAL_SECONDS,
     MAX_PATH_LENGTH,
     MAX_PATHS,

@@ -10,11 +10,9 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.deployments.api.lookup import get_environment_or_404, get_service_url
-from apps.deployments.models.scheduling import ReleaseWindow, Reservation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment, ReleaseWindow, Reservation
 from apps.deployments.scheduling import reservations
 from apps.deployments.scheduling.windows import cancel_window, plan_window, summarise_window
 from apps.deployments.services.lookup import resolve_environment, resolve_scope, resolve_service

@@ -1,0 +1,20 @@
+from apps.deployments.freezes.calendar_events import iter_freeze_events
+from apps.deployments.freezes.forms import FreezeScheduleForm
+from apps.deployments.freezes.kill_switch import format_scope, join_global_freezes, lock_organisation
+from apps.deployments.freezes.lifecycle import FREEZE_TARGETS, clean_schedule, freeze_all, start_freeze
+from apps.deployments.freezes.lifting import (
+    LIFT_KIND,
+    cancel_own_freeze,
+    format_lift_extent,
+    lift_as_operator,
+    on_lift_approved,
+    select_occurrence,
+)
+from apps.deployments.freezes.shared_accounts import (
+    NARROW_SCOPES,
+    SharedAccountBlock,
+    attach_shared_connections,
+    find_blocks_in_environment,
+    find_release_blocks,
+    find_shared_blocks,
+)

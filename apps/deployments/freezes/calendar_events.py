@@ -9,11 +9,10 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.core import icalendar
 from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.models.freeze_schedule import Occurrence
-from apps.deployments.models.services import Freeze
+from apps.deployments.models import Freeze, Occurrence
 from apps.deployments.permissions import get_freeze_visibility, may_see_freezes
 
 LOOKBACK = timedelta(days=30)

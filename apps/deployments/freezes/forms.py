@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.core.local_times import LocalDateTimeField
 from apps.core.time_zones import list_selectable_zones
-from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, ScheduleInput, is_valid_zone
+from apps.deployments.models import REPEAT_INTERVALS, ScheduleInput, is_valid_zone
 
 REPEAT_CHOICES = [("", "Does not repeat"), *((name, name.capitalize()) for name in REPEAT_INTERVALS)]
 

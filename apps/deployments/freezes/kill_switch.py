@@ -12,7 +12,7 @@ from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Organisation
 from apps.deployments import events
-from apps.deployments.models.services import Environment, Freeze, FreezeSwitch
+from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import unrestricted
 

@@ -15,8 +15,7 @@ from apps.core.ids import new_id
 from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, lock_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models.freeze_schedule import Schedule, ScheduleInput
-from apps.deployments.models.services import Environment, Freeze, Service
+from apps.deployments.models import Environment, Freeze, Schedule, ScheduleInput, Service
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.isolation.row_security import unrestricted
 
@@ -24,7 +23,7 @@ FREEZE_TARGETS = ("rollbacks", "deployments")
 SCOPES = ("environment", "service", "organisation", "all")
 
 
-def freeze(
+def start_freeze(
     organisation: Organisation,
     *,
     by: Person,

@@ -12,25 +12,28 @@ from django.utils.text import Truncator
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import may_vote
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests.vote_consumption import consume_votes
-from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
-from apps.approvals.rules.matching import EnvironmentScope, Situation, get_environment_scopes
-from apps.approvals.rules.slots import ApprovalRequirement
+from apps.approvals.requests import consume_votes, request_approval, void_request
+from apps.approvals.rules import (
+    ApprovalRequirement,
+    EnvironmentScope,
+    PolicyDecision,
+    Situation,
+    SubjectPolicy,
+    evaluate_situation,
+    get_environment_scopes,
+)
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.slot_matching import require_other_approver
-from apps.approvals.voters.voters import list_open_slots
+from apps.approvals.voters import list_open_slots, require_other_approver
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, recompute_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models.freeze_schedule import Occurrence
-from apps.deployments.models.services import Environment, Freeze
+from apps.deployments.models import Environment, Freeze, Occurrence
 from apps.deployments.production.account_usage import list_production_uses, match_production_uses
 from apps.timeline.audit_log import SYSTEM, EventActor, System, record_event
 from apps.timeline.isolation.row_security import unrestricted
@@ -82,7 +85,7 @@ def request_lift(
     if occurrence and occurrence.ends_at:  # expire with the occurrence, since only one request can be open
         remaining_minutes = (occurrence.ends_at - now) / timedelta(minutes=1)
         request_options["expires_minutes"] = min(request_options["expires_minutes"], remaining_minutes)
-    freeze.approval_request = approval_requests.request_approval(
+    freeze.approval_request = request_approval(
         organisation=by.organisation,
         kind=LIFT_KIND,
         title=f"Lift the freeze on {frozen_activity} for {scope_label}",
@@ -156,7 +159,7 @@ def cancel_own_freeze(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     freeze.lifted_by = by
     freeze.save(update_fields=["lifted_at", "lifted_by"])
     for lift_request in lift_requests:  # queried again, in case one was opened between the two locks
-        approval_requests.void_request(lift_request, by=by, reason="The freeze was cancelled.")
+        void_request(lift_request, by=by, reason="The freeze was cancelled.")
     period = str(freeze.schedule)
     record_event(events.FREEZE_CANCELLED, freeze, by=by, scope=format_scope(freeze), period=period, reason=reason)
     return freeze
@@ -234,7 +237,7 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
             "This request needs more than one approval. Omit --approver and have the approvers respond in the browser."
         )
     operator = CommandLineOperator(requester=requester, approver=approver)
-    approval_requests.void_request(approval_request, by=operator, reason="The freeze was lifted from the command line.")
+    void_request(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     _apply_lift_request(freeze, approval_request, by=operator)
     if freeze.group_id:  # a global freeze, which has a row in every organisation
         transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))

@@ -11,13 +11,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import ScopedText
+from apps.accounts.permissions import ScopedText, get_scope
 from apps.deployments.freezes.kill_switch import format_scope, lock_organisation
-from apps.deployments.models.services import Environment, EnvironmentConnection, Freeze, FreezeSwitch
+from apps.deployments.models import Environment, EnvironmentConnection, Freeze, FreezeSwitch
 from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.production.account_usage import AccountUse, list_account_uses
-from apps.providers.connections.target_accounts import get_target_accounts
+from apps.providers.connections import get_target_accounts
 from apps.providers.models import Connection
 
 NARROW_SCOPES = ("environment", "service")  # wider freezes cover every environment

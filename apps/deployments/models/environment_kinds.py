@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from django.db.models import Q
 
-from apps.approvals.rules.matching import NON_PRODUCTION_KINDS
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
+from apps.approvals.rules import ENVIRONMENT_KINDS, NON_PRODUCTION_KINDS
 from apps.core.exceptions import InvalidInputError
 
 _NON_PRODUCTION_PATTERN = rf"^\s*({'|'.join(sorted(NON_PRODUCTION_KINDS))})\s*$"

@@ -6,8 +6,7 @@ from typing import Any, Self
 
 from django.db import models
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import Principal, filter_visible_to
 
 
 class VisibleQuerySet(models.QuerySet[Any]):

@@ -11,16 +11,12 @@ from django.db.models import F, Q, Value
 from django.db.models.functions import Collate
 
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
-from apps.approvals.rules.matching import is_production
+from apps.approvals.rules import is_production
 from apps.deployments.models.configuration import DeploymentConfigurationFields
 from apps.deployments.models.former_names import OrFormer
-from apps.deployments.models.freezes import Freeze as Freeze
-from apps.deployments.models.history import LivePeriod, ProductionAccount  # noqa: F401 (registers the models)
 from apps.deployments.models.images import DeploymentImageFields
 from apps.deployments.models.monitoring import DEFAULT_ERROR_THRESHOLD_PERCENT, Monitoring
-from apps.deployments.models.monitoring_headers import MonitoringHeaders  # noqa: F401 (registers the model)
 from apps.deployments.models.querysets import ArchivableQuerySet, VisibleQuerySet
-from apps.deployments.models.scheduling import ReleaseWindow, Reservation  # noqa: F401 (registers the models)
 from apps.deployments.models.verification import (
     DEFAULT_VERIFICATION_MINUTES,
     MAX_VERIFICATION_MINUTES,

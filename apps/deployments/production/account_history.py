@@ -15,15 +15,12 @@ from django.utils import timezone
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
-from apps.approvals.rules.matching import is_production
+from apps.approvals.rules import is_production
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models.history import ProductionAccount
-from apps.deployments.models.services import Environment
+from apps.deployments.models import NOTIFICATION_ROLES, Environment, ProductionAccount
 from apps.deployments.production.account_usage import list_account_uses
-from apps.providers.connections.ambient_credentials import list_ambient_credentials
-from apps.providers.connections.target_accounts import get_target_accounts
+from apps.providers.connections import get_target_accounts, list_ambient_credentials
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.account_identity.account import Account, any_account_matches

@@ -14,16 +14,17 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Subquery
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import ScopedText
+from apps.accounts.permissions import ScopedText, get_scope
 from apps.approvals.baseline.entries import list_rule_versions
-from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.history import ProductionAccount
-from apps.deployments.models.services import Environment, EnvironmentConnection
-from apps.providers.connections.ambient_credentials import list_ambient_credentials
-from apps.providers.connections.target_accounts import get_target_accounts
+from apps.approvals.rules import PRODUCTION, EnvironmentScope, is_production
+from apps.deployments.models import (
+    NOTIFICATION_ROLES,
+    Environment,
+    EnvironmentConnection,
+    ProductionAccount,
+    non_production_filter,
+)
+from apps.providers.connections import get_target_accounts, list_ambient_credentials
 from apps.providers.models import Connection
 from rollback_portal.sdk.account_identity.account import Account, any_account_matches
 

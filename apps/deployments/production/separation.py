@@ -9,12 +9,12 @@ from django.db import transaction
 
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Person
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
 from apps.deployments.production.account_history import AFFECTED_PERMISSIONS
 from apps.deployments.production.account_usage import AccountUse, find_production_use, list_production_uses
-from apps.providers.connections.changes import select_uses
+from apps.providers.connections import select_uses
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from apps.deployments.production.account_usage import AccountUse, find_production_use, list_production_uses
-from apps.providers.connections.target_accounts import get_target_accounts
+from apps.providers.connections import get_target_accounts
 from apps.providers.models import Connection
 from rollback_portal.sdk.account_identity.account import WILDCARD_KIND
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.db.models import F
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 MAINTENANCE = "status_component__maintenance_links__maintenance"  # reverse relations from the communications app
 

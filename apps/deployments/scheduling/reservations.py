@@ -14,12 +14,11 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.scheduling import Reservation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment, Reservation
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
 from apps.timeline.audit_log import record_event

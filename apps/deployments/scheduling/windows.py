@@ -10,11 +10,10 @@ from zoneinfo import ZoneInfo
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.scheduling import ReleaseWindow
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, ReleaseWindow
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
 from apps.timeline.audit_log import record_event

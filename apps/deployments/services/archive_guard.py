@@ -6,7 +6,7 @@ from uuid import UUID
 
 from apps.core.exceptions import ApplicationError
 from apps.core.locks import advisory_lock
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 
 
 class ArchivedError(ApplicationError):

@@ -13,12 +13,11 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import Actor, Principal, can_see
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.hooks import HookList
 from apps.deployments import events, permissions
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.deployments.services.archive_guard import ArchivedError, lock_for_archiving
 from apps.timeline.audit_log import record_event
 

@@ -8,11 +8,10 @@ from dataclasses import dataclass
 
 from django.db import transaction
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import Actor, can_see
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.services import Dependency, Service, ServiceComponent
+from apps.deployments.models import Dependency, Service, ServiceComponent
 from apps.deployments.services.renaming import rename_service
 from apps.timeline.audit_log import record_event
 

@@ -2,7 +2,7 @@
 
 from typing import TypedDict
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 
 
 class EnvironmentNames(TypedDict):

@@ -14,24 +14,28 @@ from apps.accounts.baseline_entries import EntryKind, Selector, select_environme
 from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.rules.matching import is_production
+from apps.approvals.requests import void_request
+from apps.approvals.rules import is_production
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import create_switch, lock_organisation
-from apps.deployments.freezes.lifecycle import freeze
-from apps.deployments.freezes.lifting import lift, request_lift
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models.environment_kinds import parse_kind
-from apps.deployments.models.monitoring import MONITORING_SOURCE, PREVIOUS_THRESHOLD_KEY, MonitoringChange
-from apps.deployments.models.services import Environment, EnvironmentConnection, Service
-from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, PUBLIC_URL_SOURCE
+from apps.deployments.models import (
+    DEFAULT_VERIFICATION_MINUTES,
+    MONITORING_SOURCE,
+    PREVIOUS_THRESHOLD_KEY,
+    PUBLIC_URL_SOURCE,
+    Environment,
+    EnvironmentConnection,
+    MonitoringChange,
+    Service,
+    parse_kind,
+)
 from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.services.archive_guard import require_active_service
-from apps.deployments.services.description import change_service
 from apps.deployments.services.event_names import get_environment_names
 from apps.deployments.services.locks import lock_environment
 from apps.deployments.services.monitoring_settings import save_monitoring
@@ -42,16 +46,6 @@ from apps.providers.models import Connection
 from apps.timeline.audit_log import DetailValue, record_event
 
 KIND_CHANGE_CONTROL = "environment.kind"
-
-__all__ = [
-    "change_environment",
-    "change_service",
-    "create_environment",
-    "create_service",
-    "freeze",
-    "lift",
-    "request_lift",
-]
 
 
 @transaction.atomic
@@ -350,7 +344,7 @@ def _set_kind_and_void_requests(
     description = f"kind changed from {environment.kind} to {kind}"
     environment.kind = kind
     for approval_request in open_requests:
-        approval_requests.void_request(
+        void_request(
             approval_request, by=by, reason=f"{environment} is now a {kind} environment; submit the request again"
         )
     return description

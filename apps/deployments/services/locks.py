@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 
 def lock_environment(environment: Environment) -> Environment:

@@ -8,7 +8,7 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment, Service
+from apps.deployments.models import Deployment, Environment, Service
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -11,21 +11,21 @@ from django.utils.encoding import iri_to_uri
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.name_lists import split_lines
-from apps.deployments.models.monitoring import (
+from apps.deployments.models import (
     DEFAULT_ERROR_THRESHOLD_PERCENT,
     MAX_INTERVAL_SECONDS,
     MAX_PATH_LENGTH,
     MAX_PATHS,
     MAX_WARM_UP_SECONDS,
     MIN_INTERVAL_SECONDS,
+    Environment,
     Monitoring,
     MonitoringChange,
+    MonitoringHeaders,
 )
-from apps.deployments.models.monitoring_headers import MonitoringHeaders
-from apps.deployments.models.services import Environment
 from apps.deployments.validation import HEADER_NAME_RE, clean_name
 from apps.providers import encryption
-from apps.providers.runners.job_waiter import borrow_connection
+from apps.providers.runners import borrow_connection
 from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
 
 PATHS_FIELD, HEADERS_FIELD = "monitoring.paths", "monitoring.headers"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 SETTING = "requires_verification_in"
 

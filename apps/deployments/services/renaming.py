@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.permissions.actors import Actor
-from apps.approvals.rules.procedures import list_procedures
+from apps.accounts.permissions import Actor
+from apps.approvals.rules import list_procedures
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, validation
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.timeline.audit_log import record_event
 
 

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from apps.accounts.permissions.actors import Actor
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import Actor
+from apps.deployments.models import Environment
 from apps.providers.models import Connection, Runner
-from apps.providers.runners.allowlist import authorise_assignment
-from apps.providers.runners.job_waiter import borrow_connection
-from apps.providers.runners.probe_route import ProbeRoute, build_probe_route
+from apps.providers.runners import ProbeRoute, authorise_assignment, borrow_connection, build_probe_route
 
 
 def authorise_runner(

@@ -11,7 +11,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
-from apps.deployments.models.services import Environment, Freeze, Service
+from apps.deployments.models import Environment, Freeze, Service
 from apps.deployments.services import archiving
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.web.requests import Request

@@ -10,20 +10,17 @@ from django.db.models import Q
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Person
-from apps.approvals.rules.matching import PRODUCTION
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
+from apps.approvals.rules import ENVIRONMENT_KINDS, PRODUCTION
 from apps.core.parsing import ParseError
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, parse_names
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Environment, Service
-from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
+from apps.deployments.models import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES, ROLES, Environment, Service
 from apps.deployments.services import description as service_description
 from apps.deployments.services import lifecycle
 from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.views.forms import call_with_form_errors
+from apps.providers.views import call_with_form_errors
 
 KIND_CHOICES = [(kind, kind.capitalize()) for kind in ENVIRONMENT_KINDS]
 RELEASE_FIELD_NAMES = (

@@ -9,7 +9,7 @@ from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect
 from django.urls import reverse
 
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.web.requests import Request
 
 

@@ -8,18 +8,18 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
-from apps.deployments.models.monitoring import (
+from apps.deployments.models import (
     MAX_INTERVAL_SECONDS,
     MAX_PATHS,
     MAX_WARM_UP_SECONDS,
     MIN_INTERVAL_SECONDS,
+    Environment,
     Monitoring,
     MonitoringChange,
 )
-from apps.deployments.models.services import Environment
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.views.forms import SecretTextarea
+from apps.providers.views import SecretTextarea
 
 
 class HeadersField(forms.CharField):

@@ -14,12 +14,12 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
 from apps.core.local_times import show_dst_notes
 from apps.deployments import permissions
-from apps.deployments.models.scheduling import ReleaseWindow, Reservation
+from apps.deployments.models import ReleaseWindow, Reservation
 from apps.deployments.scheduling import reservations
 from apps.deployments.scheduling.windows import cancel_window, list_windows, plan_window
 from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
 from apps.deployments.views.reservation_forms import ReservationForm, WindowForm
-from apps.providers.views.forms import call_with_form_errors
+from apps.providers.views import call_with_form_errors
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -13,15 +13,14 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.approvals.baseline.review import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.production import account_history, separation
 from apps.deployments.services.archive_guard import require_active_service
 from apps.deployments.services.runner_assignments import list_assigned_runners

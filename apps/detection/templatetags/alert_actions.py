@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.detection.models import Alert
 from apps.incidents.permissions import may_declare
 

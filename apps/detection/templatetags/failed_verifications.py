@@ -4,11 +4,11 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.deployments.models.services import Deployment
+from apps.accounts.permissions import may
+from apps.deployments.models import Deployment
 from apps.detection import one_click_rollback
 from apps.detection.failed_verifications import find_live_failure
-from apps.rollbacks.proposals.declaration import get_proposal_url
+from apps.rollbacks.proposals import get_proposal_url
 
 register = template.Library()
 register.filter("live_failure", find_live_failure)

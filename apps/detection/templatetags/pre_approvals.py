@@ -3,7 +3,7 @@
 from django import template
 from django.db.models.functions import Now
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import PreApproval
 
 register = template.Library()

@@ -7,13 +7,11 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
+from apps.accounts.permissions import may
+from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.models import VerificationSample
-from apps.releases.verification.charts import Chart, load_charts
-from apps.releases.verification.connection_errors import load_connection_errors
-from apps.releases.views.service_page import HistoryRow
+from apps.releases.verification import Chart, load_charts, load_connection_errors
+from apps.releases.views import HistoryRow
 
 register = template.Library()
 

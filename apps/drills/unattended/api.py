@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ninja import Field, Query, Router, Status
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.drills.schemas import DrillScheduleDetailResponse, DrillScheduleResponse
 from apps.drills.unattended import preconditions, schedules
 from apps.playbooks.models import Playbook

@@ -7,11 +7,9 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, get_scope, may
 from apps.communications.direct_messages import post_and_mention
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.drills.models import Drill, DrillSchedule, Outcome
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people

@@ -6,26 +6,22 @@ The messages are stored on the drill, so they name no other environment.
 from __future__ import annotations
 
 from apps.accounts.permission_codes import DECLARE, PROPOSE
-from apps.accounts.permissions.checks import may
-from apps.approvals.requests.pre_approvals import find_ineligible_approvers
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import may
+from apps.approvals.requests import find_ineligible_approvers
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Environment, Freeze, FreezeSwitch
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.production.account_usage import get_roles_reaching_production
+from apps.deployments.models import ROLES, Environment, Freeze, FreezeSwitch, VerificationState
+from apps.deployments.production import get_roles_reaching_production
 from apps.detection import pre_approvals
 from apps.drills.models import Drill, DrillSchedule
-from apps.incidents.models.incidents import Incident, Severity
-from apps.playbooks.definition.playbook import ActionStep, Definition, GateStep, HumanStep
+from apps.incidents.models import Incident, Severity
+from apps.playbooks.definition import ActionStep, Definition, GateStep, HumanStep
 from apps.playbooks.library import get_definition
-from apps.releases.tracking.live_release import get_active_pin
-from apps.releases.verification.interference import find_blocker
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.builder import PlanDraft
-from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.unattended_steps import DrillSteps
+from apps.releases.tracking import get_active_pin
+from apps.releases.verification import find_blocker
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import DrillSteps, PlanDraft, needs_target
 from apps.rollbacks.states import FINAL_STATES
 
 SEVERITY = Severity.P3

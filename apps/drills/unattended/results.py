@@ -8,36 +8,34 @@ from typing import Any
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection import pre_approvals
 from apps.drills import events, lifecycle
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import OPEN_STATES, DrillState, transition
 from apps.drills.unattended import notifications, preconditions
-from apps.health.samples import error_rate
-from apps.incidents.impact import environment_status
-from apps.incidents.lifecycle import operations as incidents
+from apps.health.samples import MAX_WINDOW
+from apps.incidents import lifecycle as incidents
+from apps.incidents.impact import describe_breaches, get_firing_alerts
 from apps.playbooks.library import get_definition
-from apps.releases.identity.release_identity import has_same_build
-from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.identity import has_same_build
+from apps.releases.tracking import get_active_pin
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.interventions.unattended_drills import abandon_stopped_run
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.changes import get_changes, summarize
-from apps.rollbacks.planning.formatting import as_sentence
-from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.planning.unattended_steps import CACHE_ROLE
+from apps.rollbacks.interventions import abandon_stopped_run
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_changes, summarize
+from apps.rollbacks.planning import CACHE_ROLE, as_sentence, load_plan
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StepState
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MAX_PLANNING_TIME = timedelta(minutes=15)
 MAX_OVERRUN = timedelta(hours=1)  # beyond the time limits of the run's steps
-MAX_RECOVERY_TIME = 2 * error_rate.MAX_WINDOW
+MAX_RECOVERY_TIME = 2 * MAX_WINDOW
 SKIPPED_OUTCOME = ""  # a skipped drill is stored without an outcome
 
 
@@ -134,8 +132,8 @@ def _should_wait_for_recovery(run: Rollback) -> bool:
     was_not_restored = run.state == RollbackState.SUPERSEDED or bool(_describe_unrestored_changes(run))
     if was_not_restored:
         return False
-    is_unhealthy = bool(environment_status.describe_breaches(incident, FULL_VISIBILITY))
-    return is_unhealthy or environment_status.get_firing_alerts(incident).exists()
+    is_unhealthy = bool(describe_breaches(incident, FULL_VISIBILITY))
+    return is_unhealthy or get_firing_alerts(incident).exists()
 
 
 def _record_result(drill: Drill, run: Rollback) -> None:

@@ -10,16 +10,15 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.requests import Fact, request_approval
+from apps.approvals.rules import PolicyDecision
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment
+from apps.deployments.services import require_active
 from apps.detection import pre_approvals
 from apps.detection.models import PreApproval
 from apps.drills.lifecycle import lock_playbook
@@ -28,8 +27,7 @@ from apps.drills.unattended import notifications, preconditions
 from apps.incidents.permissions import may_declare
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
-from apps.rollbacks.planning.approval_rules import get_approval_blockers
-from apps.rollbacks.planning.unattended_steps import DrillSteps
+from apps.rollbacks.planning import DrillSteps, get_approval_blockers
 from apps.timeline.audit_log import SYSTEM
 
 APPROVAL_KIND = "drill.pre_approval"
@@ -107,7 +105,7 @@ def create(playbook: Playbook, environment: Environment, terms: ScheduleTerms, *
         configuration_hash=pre_approvals.fetch_configuration_hash(environment),
     )
     # The votes apply to exactly this `content`: the playbook revision, the environment's configuration and the timing.
-    pre_approval.approval_request = approval_requests.request_approval(
+    pre_approval.approval_request = request_approval(
         organisation=by.organisation,
         kind=APPROVAL_KIND,
         requester=by,

@@ -19,21 +19,19 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, VerificationState
 from apps.detection import detections, pre_approvals
 from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule, Outcome
 from apps.drills.states import DrillState
 from apps.drills.unattended import preconditions, results
 from apps.drills.unattended.schedules import MAX_START_DELAY, get_schedules
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.releases.targets import candidates
-from apps.releases.tracking import host_polling
-from apps.rollbacks.models.stored_types import Finding
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.planning.unattended_steps import CACHE_ROLE
-from apps.rollbacks.proposals import proposing
+from apps.providers.connections import DecryptionError, EncryptionKeysError
+from apps.releases.targets import list_targets, select_default_target
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Finding
+from apps.rollbacks.planning import CACHE_ROLE, PlanDraft, ProposalInput
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 
@@ -70,8 +68,8 @@ def _find_target(schedule: DrillSchedule) -> Deployment | None:
     """Ask the hosting provider what is live now, and return the deployment that the drill should roll back to."""
     if schedule.environment.archived_at:
         return None
-    environment = host_polling.poll_host_now(schedule.environment)
-    target = candidates.select_default_target(candidates.list_targets(environment, database_now()))
+    environment = poll_host_now(schedule.environment)
+    target = select_default_target(list_targets(environment, database_now()))
     return target.deployment if target else None
 
 
@@ -155,7 +153,7 @@ def _plan_and_run(drill: Drill, target: Deployment) -> None:
     assert schedule is not None
     assert drill.incident is not None
     try:
-        proposal_input, draft = proposing.prepare(
+        proposal_input, draft = proposals.prepare(
             drill.incident,
             by=schedule.owner,
             revision=schedule.pre_approval.revision,
@@ -208,7 +206,7 @@ def _run(drill: Drill, proposal_input: ProposalInput, draft: PlanDraft) -> None:
         return
     try:
         with transaction.atomic():
-            run = proposing.propose(proposal_input, draft)
+            run = proposals.propose(proposal_input, draft)
             pre_approvals.grant_start(run, schedule.pre_approval)
     except ApplicationError as error:
         results.skip(drill, error.message)

@@ -1,1 +1,7 @@
 """Requests to public URLs, and what each response counts as."""
+
+from apps.health.probes.http import MAX_CONCURRENT_REQUESTS, ProbeResult, probe_url
+from apps.health.probes.probing import PathResult, PathTotals, probe_paths, total_by_path
+from apps.health.probes.redirects import RedirectChain, StopReason, follow_url
+from apps.health.probes.responses import Responder
+from apps.health.probes.served_version import fetch_version, find_version_among

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from itertools import repeat
 from urllib.parse import urlsplit
 
-from apps.deployments.services.monitoring_settings import NO_HEADERS, SecretHeaders
-from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute
+from apps.deployments.services import NO_HEADERS, SecretHeaders
+from apps.providers.runners import PUBLIC_PORTS, ProbeRoute
 from rollback_portal.runner.targets.probes import METHODS as RUNNER_METHODS
 from rollback_portal.runner.targets.probes import ProbeOutcome
 from rollback_portal.sdk import http_client

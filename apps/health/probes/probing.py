@@ -11,14 +11,13 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from statistics import median
 
-from apps.deployments.models.monitoring import MAX_PATH_LENGTH
-from apps.deployments.models.services import Environment
-from apps.deployments.services.monitoring_settings import SecretHeaders, load_headers
+from apps.deployments.models import MAX_PATH_LENGTH, Environment
+from apps.deployments.services import SecretHeaders, load_headers
 from apps.health.definition import build_url, list_round_paths
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
 from apps.health.probes.redirects import RedirectChain, follow_urls
 from apps.health.probes.responses import Responder
-from apps.providers.runners.probe_route import ProbeRoute
+from apps.providers.runners import ProbeRoute
 
 # What a proxy returns while nothing listens behind it. From 520 on, they are Cloudflare's.
 UNAVAILABLE_STATUSES = frozenset({502, 503, 504, 520, 521, 522, 523, 524})

@@ -15,10 +15,10 @@ from functools import cached_property
 from http import HTTPStatus
 from urllib.parse import quote, urldefrag, urljoin, urlsplit
 
-from apps.deployments.services.monitoring_settings import NO_HEADERS, SecretHeaders
+from apps.deployments.services import NO_HEADERS, SecretHeaders
 from apps.health.probes import http
 from apps.health.probes.responses import SIGN_IN_PROXY_PATHS, Responder, classify
-from apps.providers.runners.probe_route import ProbeRoute, is_loopback
+from apps.providers.runners import ProbeRoute, is_loopback
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import sanitise_text
 

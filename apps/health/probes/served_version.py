@@ -6,9 +6,8 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Environment
-from apps.deployments.services.monitoring_settings import load_headers
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.models import Environment
+from apps.deployments.services import find_probe_route, load_headers
 from apps.health.definition import build_url, get_version_path
 from apps.health.probes.probing import PathResult
 from apps.health.probes.redirects import RedirectChain, follow_url

@@ -1,1 +1,25 @@
 """Reads stored samples as totals, series and chart points."""
+
+from apps.health.samples.error_rate import MAX_WINDOW
+from apps.health.samples.readings import (
+    Point,
+    Readings,
+    exceeds_threshold,
+    get_error_rate_series,
+    get_readings,
+    get_recent_error_rates,
+    list_latest_rounds,
+)
+from apps.health.samples.rounds import (
+    RoundTotals,
+    build_round,
+    filter_measured,
+    get_current_totals,
+    get_rollout_start,
+    get_totals_before,
+    list_failure_times,
+    to_samples,
+    total_by_environment,
+)
+from apps.health.samples.series import SeriesKey, count_errors, group_by_series
+from apps.health.samples.source_changes import find_last_change, get_error_threshold_at, match_connection_changes

@@ -12,8 +12,7 @@ from django.db import connection
 from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 
-from apps.deployments.models.monitoring import DEFAULT_INTERVAL_SECONDS
-from apps.deployments.models.services import Environment
+from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, Environment
 from apps.health.models import ProbeRound
 from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
 from apps.health.samples.rounds import get_totals_before

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, StoredPathResult, VerificationSample
 from apps.health.probes.probing import PathResult, total_by_path

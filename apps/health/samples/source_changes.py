@@ -9,8 +9,7 @@ from uuid import UUID
 from django.db.models import Max, Q
 
 from apps.deployments.events import ENVIRONMENT_CHANGED
-from apps.deployments.models.monitoring import PREVIOUS_THRESHOLD_KEY
-from apps.deployments.models.services import Environment
+from apps.deployments.models import PREVIOUS_THRESHOLD_KEY, Environment
 from apps.providers import events as connection_events
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event

@@ -7,13 +7,13 @@ from typing import Annotated
 from ninja import Field, Router
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Deployment
-from apps.deployments.services.lookup import resolve_deployment_id
+from apps.deployments.models import Deployment
+from apps.deployments.services import resolve_deployment_id
+from apps.incidents import lifecycle
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.impact import scope
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents.models import Incident, Severity
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -60,7 +60,7 @@ def create_severity(request: Request, id: str, body: IncidentSeverityChange) -> 
         rest_api.resolve_reference(Person, request, "assessed_with", pk=person_id, erased_at=None)
         for person_id in body.assessed_with
     ]
-    incident = operations.change_severity(
+    incident = lifecycle.change_severity(
         incident, by=request.actor, severity=body.severity, reason=body.reason, judged_with=assessors
     )
     return reload_and_serialize(request, incident)
@@ -75,7 +75,7 @@ def assign_commander(request: Request, id: str, body: IncidentCommanderChange | 
         commander = rest_api.resolve_reference(Person, request, "commander", pk=body.commander)
     else:
         commander = rest_api.require_person(request)
-    incident = operations.assign_command(incident, by=request.actor, commander=commander)
+    incident = lifecycle.assign_command(incident, by=request.actor, commander=commander)
     return reload_and_serialize(request, incident)
 
 
@@ -89,7 +89,7 @@ def create_cause(request: Request, id: str, body: IncidentCause) -> VisibleIncid
     suspect = rest_api.resolve_reference(deployments, request, "suspect", pk=suspect_id) if suspect_id else None
     # An explicit null means that no release was the cause. An omitted field keeps the current suspect.
     no_release = suspect is None and "suspect" in body.model_fields_set
-    incident = operations.identify(
+    incident = lifecycle.identify(
         incident, by=request.actor, suspect=suspect, reason=body.reason, no_release=no_release
     )
     return reload_and_serialize(request, incident)
@@ -100,7 +100,7 @@ def create_cause(request: Request, id: str, body: IncidentCause) -> VisibleIncid
 def create_reopening(request: Request, id: str, body: IncidentReopening) -> VisibleIncident:
     """The incident keeps its ID and is counted once in metrics. Returns 409 if the incident is already open."""
     incident = _get_incident_for_write(request, id)
-    incident = operations.reopen(incident, by=request.actor, reason=body.reason)
+    incident = lifecycle.reopen(incident, by=request.actor, reason=body.reason)
     return reload_and_serialize(request, incident)
 
 

@@ -9,13 +9,13 @@ from uuid import UUID
 from ninja import Field, Router
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment, Service, ServiceComponent
-from apps.deployments.services import lookup
+from apps.deployments.models import Environment, Service, ServiceComponent
+from apps.deployments.services import resolve_environment, resolve_service
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.impact import scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.models.incidents import ImpactLevel, Incident
+from apps.incidents.models import ImpactLevel, Incident
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -84,8 +84,8 @@ def resolve_impacts(request: Request, entries: Sequence[NewAffectedEnvironment])
     """Convert request entries to impact changes. Raises `InvalidInputError` for an unknown or repeated environment."""
     changes = []
     for entry in entries:
-        service = lookup.resolve_service(request, entry.service)
-        environment = lookup.resolve_environment(request, service, entry.environment)
+        service = resolve_service(request, entry.service)
+        environment = resolve_environment(request, service, entry.environment)
         impact = None  # leaves the impact unchanged
         if "impact" in entry.model_fields_set:
             impact = entry.impact or ""  # a blank impact follows the incident's severity
@@ -119,7 +119,7 @@ def resolve_components(
     entry_components = []
     impacts = {}
     for entry in entries:
-        service = lookup.resolve_service(request, entry.service) if entry.service else primary
+        service = resolve_service(request, entry.service) if entry.service else primary
         component = resolve(service, "components", entry.name)
         entry_components.append(component)
         impacts[component.pk] = entry.impact or ""  # "" means that no impact is specified
@@ -136,9 +136,9 @@ def resolve_selected_environment(
     `service` defaults to the primary service. Without `environment`, the service must have exactly one affected
     environment, or only one at all. Raises `InvalidInputError`.
     """
-    selected_service = lookup.resolve_service(request, service) if service else incident.service
+    selected_service = resolve_service(request, service) if service else incident.service
     if environment:
-        return lookup.resolve_environment(request, selected_service, environment)
+        return resolve_environment(request, selected_service, environment)
     if selected_service.pk == incident.service_id:
         return incident.environment
     visible = selected_service.environments.visible_to(request.actor).select_related("service", "live")

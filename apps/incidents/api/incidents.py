@@ -11,9 +11,9 @@ from django.http import StreamingHttpResponse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
-from apps.deployments.models.services import Service
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility, may
+from apps.deployments.models import Service
+from apps.incidents import lifecycle
 from apps.incidents.api.environments import (
     ComponentImpact,
     Impact,
@@ -34,18 +34,18 @@ from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.follow_ups.commitments import FollowUp, list_follow_ups
 from apps.incidents.impact import reassessments, scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.lifecycle import corrections, operations
+from apps.incidents.lifecycle import corrections
 from apps.incidents.lifecycle.terms import parse_severity_filter
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents.models import Incident, Severity
 from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
 from apps.incidents.timeline import streams
 from apps.timeline import entries
-from apps.timeline.live import stream
+from apps.timeline.live import get_resume_seq
 from apps.timeline.schemas import TimelineEventResponse
 from apps.web import rest_api
 from apps.web.requests import Request
-from apps.web.search.query import parse_query
+from apps.web.search import parse_query
 
 router = Router(tags=["incidents"])
 
@@ -213,7 +213,7 @@ def create_incident(request: Request, body: NewIncident) -> Status[VisibleIncide
         component_impacts=selection.impacts,
         clients=resolve_clients(request, body.clients),
     )
-    incident = operations.declare(
+    incident = lifecycle.declare(
         request.organisation, by=request.actor, service=service, environment=environment, **fields
     )
     return Status(201, reload_and_serialize(request, incident))
@@ -255,7 +255,7 @@ def create_resolution(request: Request, id: str, body: IncidentResolution | None
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
     body = body or IncidentResolution()
-    operations.resolve(incident, by=request.actor, **body.model_dump())
+    lifecycle.resolve(incident, by=request.actor, **body.model_dump())
     return Status(201, reload_and_serialize(request, incident))
 
 
@@ -265,7 +265,7 @@ def create_privacy_judgement(request: Request, id: str, body: IncidentPrivacyRis
     """Sets the privacy risk. Open approval requests that now need other approvers are withdrawn; submit them again."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
-    operations.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
+    lifecycle.set_privacy_risk(incident, by=request.actor, at_risk=body.at_risk, reason=body.reason)
     return Status(201, reload_and_serialize(request, incident))
 
 
@@ -296,7 +296,7 @@ def create_closure(request: Request, id: str, body: IncidentClosure | None = Non
     """Returns 409 `promises_open` with the open follow-ups if there are any and no reason is given."""
     rest_api.require_scope(request, rest_api.WRITE)
     incident = get_unmerged_or_404(request, id, Incident.objects.with_related())
-    operations.close(incident, by=request.actor, reason=body.reason if body else "")
+    lifecycle.close(incident, by=request.actor, reason=body.reason if body else "")
     return Status(201, reload_and_serialize(request, incident))
 
 
@@ -321,4 +321,4 @@ def get_stream(request: Request, id: str, after: int = 0) -> StreamingHttpRespon
     """
     incident = get_unmerged_or_404(request, id)
     # `after` is declared for the OpenAPI schema; `get_resume_seq` reads it from the request.
-    return streams.item_stream(incident, request.actor, stream.get_resume_seq(request))
+    return streams.item_stream(incident, request.actor, get_resume_seq(request))

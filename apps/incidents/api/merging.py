@@ -7,7 +7,7 @@ from ninja import Field, Query, Router
 from apps.incidents.api.schemas import PublicIncidentResponse, VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.incidents.lifecycle import merging
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.pickers import parse_reference
 from apps.web import rest_api
 from apps.web.requests import Request

@@ -10,10 +10,9 @@ from ninja import Field, File, Query, Router, Status
 from ninja.files import UploadedFile
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.incidents.duplicates import get_unmerged_or_404, list_duplicates
-from apps.incidents.models.incidents import Attachment, Note
+from apps.incidents.models import Attachment, Note
 from apps.incidents.timeline import notes
 from apps.incidents.views.notes import build_download_response, read_uploads
 from apps.web import rest_api

@@ -10,7 +10,7 @@ from django.db import transaction
 from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.incidents.api.environments import ComponentImpact, EnvironmentImpact, resolve_components, resolve_impacts
 from apps.incidents.api.schemas import VisibleIncident, reload_and_serialize
 from apps.incidents.duplicates import get_unmerged_or_404
@@ -19,9 +19,9 @@ from apps.incidents.impact.affected import list_component_marks, mark_affected
 from apps.incidents.impact.scope_changes import set_impacts
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
-from apps.incidents.models.incidents import Client, Incident
+from apps.incidents.models import Client, Incident
 from apps.web import rest_api
-from apps.web.bulk_import import api as import_api
+from apps.web.bulk_import import OPENAPI_REQUEST_BODY, ImportOptions, ImportResponse, handle_import
 from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
@@ -111,13 +111,13 @@ def name_clients(request: Request, body: ClientNames) -> rest_api.Page[ClientRes
 
 @router.post(
     "/clients/import",
-    response=import_api.ImportResponse,
-    openapi_extra=import_api.OPENAPI_REQUEST_BODY,
+    response=ImportResponse,
+    openapi_extra=OPENAPI_REQUEST_BODY,
     summary="Import clients",
 )
-def import_clients(request: Request, options: Query[import_api.ImportOptions]) -> import_api.ImportResponse:
+def import_clients(request: Request, options: Query[ImportOptions]) -> ImportResponse:
     """Accepts a `name` column, or one name per line. Existing clients are kept."""
-    return import_api.handle_import(request, CLIENT_IMPORT, options)
+    return handle_import(request, CLIENT_IMPORT, options)
 
 
 @router.put(

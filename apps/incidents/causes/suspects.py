@@ -10,8 +10,7 @@ from django.db.models import Case, F, Value, When
 from django.db.models.functions import Coalesce, Least
 from django.template.defaultfilters import pluralize
 
-from apps.deployments.models.live_sources import SOURCE_HOST
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from rollback_portal.sdk.durations import format_duration
 
 MAX_SUSPECTS = 5

@@ -15,12 +15,12 @@ from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
+from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.core.hooks import HookList
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact.scope import copy_for_viewer
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 
 
 @dataclass(frozen=True)

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 
-from apps.accounts.permissions.scopes import ORGANISATION_SCOPE, Scope
+from apps.accounts.permissions import ORGANISATION_SCOPE, Scope
 from apps.core.hooks import RequiredHook
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 
 
 @dataclass(frozen=True)

@@ -9,13 +9,12 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import Actor, get_visibility
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Service, ServiceComponent
+from apps.deployments.models import Service, ServiceComponent
 from apps.incidents import events
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Client, ImpactLevel, Incident, IncidentImpact
+from apps.incidents.models import Client, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import record_event
 

@@ -11,12 +11,11 @@ from uuid import UUID
 from django.db.models import Q, QuerySet, UUIDField
 from django.db.models.functions import Coalesce
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility, get_scope
+from apps.deployments.models import Environment
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.states import IncidentState
 
 OPERATIONAL, RECOVERING = "working", "recovering"  # states on the status page

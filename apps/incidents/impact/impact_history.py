@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 
 from apps.core.clock import database_now
 from apps.incidents.impact.open_periods import OpenPeriod, get_open_periods
-from apps.incidents.models.incidents import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, Severity
+from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, Severity
 from apps.timeline.models import Visibility
 
 MAX_LEAD_UP = timedelta(hours=6)  # an internal P2 that is older was not just the beginning of an outage

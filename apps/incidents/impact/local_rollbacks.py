@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from datetime import timedelta
 
 from apps.deployments.events import LOCAL_ROLLBACK_REPORTED
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents import events
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, get_subject_kind, record_event
 from apps.timeline.models import Event
 

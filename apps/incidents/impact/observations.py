@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID
 
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 
 
 @dataclass(frozen=True)

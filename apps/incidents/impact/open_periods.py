@@ -9,7 +9,7 @@ from datetime import datetime
 from uuid import UUID
 
 from apps.incidents import events
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
 TRANSITION_KINDS = tuple(

@@ -14,16 +14,15 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, DECLARE
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
-from apps.approvals.rules.removed_approvers import is_team_of_one
+from apps.accounts.permissions import Actor, may
+from apps.approvals.rules import is_team_of_one
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.incidents import events
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident, RetainedAssessment
+from apps.incidents.models import Incident, RetainedAssessment
 from apps.incidents.permissions import may_lead
-from apps.people.users.duplicate_accounts import find_duplicates
+from apps.people.users import find_duplicates
 from apps.timeline.audit_log import SYSTEM, record_event
 
 RETENTION_AFTER_RESOLUTION = timedelta(hours=24)

@@ -19,14 +19,13 @@ from django.utils import timezone
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch
-from apps.health.samples import rounds
-from apps.health.samples.error_rate import MAX_WINDOW
+from apps.health.samples import MAX_WINDOW, filter_measured, list_failure_times
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents import events
 from apps.incidents.impact import observations, scope
 from apps.incidents.impact.environment_status import get_firing_alerts
 from apps.incidents.impact.observations import Observation, get_recovery_time
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -123,7 +122,7 @@ def _observe(row: AffectedEnvironment, health: Health) -> Observation | None:
     if health.breaches and (recovered_at or not stored.is_breached):
         now = database_now()
         since = max(now - MAX_WINDOW, recovered_at or stored.affected_at)  # earlier failures are another outage's
-        has_failed_repeatedly = len(rounds.list_failure_times(row.environment, since, now)) >= MIN_FAILED_ROUNDS
+        has_failed_repeatedly = len(list_failure_times(row.environment, since, now)) >= MIN_FAILED_ROUNDS
         has_other_breach = any(not breach.is_synthetic and breach.at > since for breach in health.breaches)
         return Observation(now, is_breached=True) if has_failed_repeatedly or has_other_breach else None
     if health.state != "in_order" or recovered_at:
@@ -159,8 +158,8 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     now = database_now()
     alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
     since = min(max(fixed_at, alerts_ended_at or fixed_at), now)
-    since = max([since, *rounds.list_failure_times(row.environment, since, now)])
-    clean_rounds = rounds.filter_measured(since).filter(environment=row.environment_id, failures=0)
+    since = max([since, *list_failure_times(row.environment, since, now)])
+    clean_rounds = filter_measured(since).filter(environment=row.environment_id, failures=0)
     return clean_rounds.order_by("at").values_list("at", flat=True).first() or now
 
 

@@ -14,15 +14,14 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, can_see, filter_by_visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Actor, Visibility, can_see, filter_by_visibility
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.models.services import Environment, Service
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Environment, Service
+from apps.deployments.services import require_active
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.impact import impact_history, observations
-from apps.incidents.models.incidents import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.timeline.audit_log import record_event
 

@@ -13,17 +13,16 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import can_see, get_visibility
+from apps.accounts.permissions import Actor, can_see, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents import events
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import impact_history, observations, recovery, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
-from apps.incidents.models.incidents import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.timeline.audit_log import record_event
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apps.deployments.models.services import Environment
-from apps.deployments.services.archiving import ArchiveBlocker
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.deployments.services import ArchiveBlocker
+from apps.incidents.models import Incident
 
 
 def list_open_incidents(environments: Sequence[Environment]) -> list[ArchiveBlocker]:

@@ -6,14 +6,21 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.parsing.whitespace import normalise_whitespace
 from apps.deployments import validation
 from apps.incidents.lifecycle import terms
-from apps.web.bulk_import.columns import Column, Selection
-from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
-from apps.web.bulk_import.statuses import ACCOUNT_STATUS_COLUMN, read_account_status
-from apps.web.bulk_import.table import Row
+from apps.web.bulk_import import (
+    ACCOUNT_STATUS_COLUMN,
+    Column,
+    ImportContext,
+    ImportEntry,
+    Importer,
+    Row,
+    RowParser,
+    Selection,
+    read_account_status,
+)
 
 IDENTIFIER_RE = re.compile(r"[A-Za-z]{0,5}[-_#]?[0-9][0-9-]*|[a-z]{2,5}_[A-Za-z0-9]{8,}")  # 1042, C-1042, cus_Nf3kP9aQ
 COLUMNS = (

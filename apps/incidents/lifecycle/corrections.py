@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import validation
 from apps.incidents import events
@@ -17,7 +17,7 @@ from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
 from apps.incidents.lifecycle import fields as incident_fields
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event

@@ -5,9 +5,9 @@ from __future__ import annotations
 from django.db.models import QuerySet
 
 from apps.accounts import events as account_events
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see
 from apps.incidents import events
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import event_handler

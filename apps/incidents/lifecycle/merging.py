@@ -17,17 +17,21 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, can_see, filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import (
+    FULL_VISIBILITY,
+    Principal,
+    can_see,
+    filter_by_visibility,
+    get_internal_visibility,
+    may,
+)
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests import void_request
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.hooks import HookList
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import HAS_FAILED_VERIFICATION
+from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment
 from apps.incidents import events
 from apps.incidents.causes import release_evidence
 from apps.incidents.duplicates import raise_if_merged
@@ -35,13 +39,7 @@ from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.reassessments import retain_assessment
 from apps.incidents.impact.recovery import merge_observations
 from apps.incidents.lifecycle import corrections, fields, operations
-from apps.incidents.models.incidents import (
-    IMPACT_BY_SEVERITY,
-    AffectedEnvironment,
-    ImpactLevel,
-    Incident,
-    IncidentImpact,
-)
+from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident, IncidentImpact
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
 from apps.incidents.states import IncidentState, advance_after_merge, close_as_duplicate
 from apps.timeline.audit_log import record_event
@@ -227,9 +225,7 @@ def merge(duplicate: Incident, survivor: Incident, *, by: Principal, reason: str
     for handler in _handlers:  # registered by other apps to move their rows to the survivor
         handler(duplicate, survivor)
     for approval_request in _get_open_requests(duplicate):
-        approval_requests.void_request(
-            approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}"
-        )
+        void_request(approval_request, by=by, reason=f"{duplicate.reference} was merged into {survivor.reference}")
 
     # Incidents merged into `duplicate` earlier may blame a release that was ruled out since. Moving them would lose
     # that fact, so the event below records their numbers.

@@ -11,16 +11,14 @@ from django.db import transaction
 from django.db.models import Q
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, get_internal_visibility, get_visibility
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
+from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
-from apps.deployments.models.services import Deployment, Environment, Service, ServiceComponent
-from apps.deployments.services.archive_guard import require_active
+from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
+from apps.deployments.services import require_active
 from apps.incidents import events
 from apps.incidents.causes import release_evidence
 from apps.incidents.follow_ups import next_step
@@ -33,7 +31,7 @@ from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import fields as incident_fields
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import format_value
-from apps.incidents.models.incidents import Client, Incident
+from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState, transition

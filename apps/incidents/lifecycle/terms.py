@@ -9,14 +9,13 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
-from apps.approvals.rules.vocabulary import normalise_severity
+from apps.accounts.permissions import Actor, may
+from apps.approvals.rules import normalise_severity
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 from apps.deployments import validation
 from apps.incidents import events
-from apps.incidents.models.incidents import URGENT_SEVERITIES, Client, Incident, Severity, SeverityDefinition
+from apps.incidents.models import URGENT_SEVERITIES, Client, Incident, Severity, SeverityDefinition
 from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.durations import format_duration

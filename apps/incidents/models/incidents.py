@@ -11,18 +11,18 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.urls import reverse
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.scopes import Scope, get_scope
-from apps.accounts.permissions.visibility import (
+from apps.accounts.permissions import (
     FULL_VISIBILITY,
+    Principal,
+    Scope,
     Visibility,
     filter_by_visibility,
     filter_visible_to,
+    get_scope,
     parse_visibility_key,
 )
-from apps.approvals.rules.vocabulary import get_incident_impacts
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.incidents.models.search import SearchDocument  # noqa: F401 # registers the model
+from apps.approvals.rules import get_incident_impacts
+from apps.deployments.models import Deployment, Environment, Service
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 

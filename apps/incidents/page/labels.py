@@ -6,9 +6,8 @@ from dataclasses import dataclass
 
 from django.db.models import Q
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import Visibility, filter_by_visibility, get_scope
+from apps.incidents.models import Incident
 
 RESTRICTED_TITLE = "Restricted incident"
 

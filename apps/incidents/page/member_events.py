@@ -9,7 +9,7 @@ from typing import Protocol
 from uuid import UUID
 
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.timeline.event_kinds import EventDetails
 from apps.timeline.models import Event
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_visibility
-from apps.deployments.models.services import Dependency, Service
-from apps.deployments.services.description import list_dependencies
+from apps.accounts.permissions import get_visibility
+from apps.deployments.models import Dependency, Service
+from apps.deployments.services import list_dependencies
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.people.on_call.schedule import OnCall, list_on_call
+from apps.incidents.models import Incident
+from apps.people.on_call import OnCall, list_on_call
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from apps.incidents.causes.suspects import Suspect, get_go_live, list_suspects
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 
 
 def get_recovery_deadline(incident: Incident) -> datetime:

@@ -10,10 +10,10 @@ from uuid import UUID
 
 from django.db.models import Prefetch, Q
 
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.incidents import events as incident_events
 from apps.incidents.events import NOTE_ADDED, NoteDetails
-from apps.incidents.models.incidents import Attachment, Incident, Note
+from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.page.sentences import SENTENCES
 from apps.incidents.timeline.streams import INTERNAL, get_audience_visibility, get_visible_events
 from apps.timeline.audit_log import ASSISTANT_KEY, ASSISTANT_LABEL

@@ -11,18 +11,16 @@ from django.db.models import Func, IntegerField, Model, OuterRef, Q, QuerySet, T
 from django.db.models.functions import Coalesce
 from django.db.models.lookups import GreaterThanOrEqual
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import (
+from apps.accounts.permissions import (
+    Principal,
     Visibility,
     filter_by_visibility,
     filter_visible_to,
     get_internal_visibility,
 )
-from apps.deployments.models.services import Service
-from apps.incidents.models.incidents import AffectedEnvironment, Incident, IncidentQuerySet
-from apps.incidents.models.search import DocumentKind, SearchDocument
-from apps.web.search.candidates import MAX_INTERSECTED_TERMS, IndexLookup, build_candidate_filter, match_recent
-from apps.web.search.query import SearchQuery
+from apps.deployments.models import Service
+from apps.incidents.models import AffectedEnvironment, DocumentKind, Incident, IncidentQuerySet, SearchDocument
+from apps.web.search import MAX_INTERSECTED_TERMS, IndexLookup, SearchQuery, build_candidate_filter, match_recent
 
 EXTERNAL_KINDS = (DocumentKind.TITLE, DocumentKind.EXTERNAL_UPDATE)
 MIN_PASTED_TERMS = 6

@@ -8,14 +8,12 @@ from uuid import UUID
 from django.db.models import F, Func, Q, Value
 from django.utils.text import Truncator
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.pickers.normalisation import normalise_name
-from apps.incidents.models.incidents import Incident
-from apps.incidents.models.search import DocumentKind
+from apps.incidents.models import DocumentKind, Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.search import matching
-from apps.web.search.query import SearchQuery
-from apps.web.search.registry import ResultKind, SearchResult, search_source
+from apps.web.search import ResultKind, SearchQuery, SearchResult, search_source
 
 RESULT_FIELDS = (
     *("organisation", "number", "title", "severity", "state", "declared_at"),

@@ -9,12 +9,11 @@ from uuid import UUID
 from django.db import connection
 from django.db.models import Case, Q, When
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
+from apps.incidents.models import Incident
 from apps.incidents.search.matching import count_terms, match_most_words, match_terms
 from apps.incidents.states import IncidentState
-from apps.web.search.query import split_terms
+from apps.web.search import split_terms
 
 MAX_SIMILAR_INCIDENTS = 3
 MAX_CANDIDATES = 20  # for each condition, newest first

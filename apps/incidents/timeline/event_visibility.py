@@ -8,9 +8,8 @@ from django.apps import apps
 from django.db.models import Model, Q, TextField
 from django.db.models.functions import Cast
 
-from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import ENVIRONMENT_LABEL, SERVICE_LABEL, Visibility, filter_by_visibility
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.models import EventQuerySet
 

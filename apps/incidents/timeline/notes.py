@@ -19,7 +19,7 @@ from apps.deployments import validation
 from apps.incidents import events
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Attachment, Incident, Note
+from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import clean_text
 from apps.incidents.timeline.file_types import detect_file_type

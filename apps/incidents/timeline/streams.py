@@ -10,24 +10,33 @@ from django.http import HttpResponse, StreamingHttpResponse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may, may_in_any_scope
-from apps.accounts.permissions.visibility import Visibility as ScopeVisibility
-from apps.accounts.permissions.visibility import (
+from apps.accounts.permissions import (
+    Principal,
     can_see,
     filter_by_visibility,
     get_internal_visibility,
     get_visibility,
+    may,
+    may_in_any_scope,
     parse_visibility_key,
 )
+from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.incidents.duplicates import list_duplicates
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.timeline.event_visibility import filter_events
 from apps.timeline import entries
 from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.isolation.foreign_keys import OrganisationRow
-from apps.timeline.live import stream
+from apps.timeline.live import (
+    EVENT_PAGE_SIZE,
+    Topic,
+    as_json,
+    build_event_stream,
+    build_fragment_response,
+    build_fragment_stream,
+    event_feed,
+)
 from apps.timeline.models import Event, EventQuerySet, Visibility
 from apps.timeline.schemas import EventResponse, TimelineEventResponse
 from apps.web.requests import Request
@@ -105,14 +114,14 @@ def item_stream(incident: Incident, by: Principal, after: int) -> StreamingHttpR
     visibility = get_audience_visibility(audience)
     # For a viewer who sees only some services, the key includes their visibility, so that live events are filtered too.
     key = str(incident.pk) if visibility.unrestricted else f"{incident.pk}/{visibility.key}"
-    topic = stream.Topic(incident.organisation_id, topic_name, key, audience)
+    topic = Topic(incident.organisation_id, topic_name, key, audience)
 
     def load_page(seq: int) -> list[Event]:
         events = get_visible_events(incident.pk, audience).after(seq)
-        return list(events[: stream.EVENT_PAGE_SIZE])
+        return list(events[:EVENT_PAGE_SIZE])
 
     access_check = build_access_check(by, audience, incident)
-    return stream.build_event_stream(topic, after=after, allowed=access_check, load_page=load_page)
+    return build_event_stream(topic, after=after, allowed=access_check, load_page=load_page)
 
 
 def anonymous_item_stream(
@@ -125,9 +134,9 @@ def anonymous_item_stream(
         events = events.filter(visibility=PUBLIC)
     events = prefetch_corrections(entries.filter_external(events), incident_id)
     topic_name = PUBLIC_ITEM_TOPIC if is_public else SHARED_ITEM_TOPIC
-    topic = stream.Topic(organisation_id, topic_name, str(incident_id), audience)
-    return stream.build_event_stream(
-        topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[: stream.EVENT_PAGE_SIZE])
+    topic = Topic(organisation_id, topic_name, str(incident_id), audience)
+    return build_event_stream(
+        topic, after=after, allowed=allowed, load_page=lambda seq: list(events.after(seq)[:EVENT_PAGE_SIZE])
     )
 
 
@@ -141,9 +150,9 @@ def page_stream(
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
     audience = INTERNAL + visibility.key  # a key for this access level; viewers with the same key share one rendering
-    topic = stream.Topic(request.organisation.pk, topic_name, key=str(subject.pk), audience=audience)
+    topic = Topic(request.organisation.pk, topic_name, key=str(subject.pk), audience=audience)
     is_still_allowed = build_access_check(request.person, INTERNAL, subject)
-    return stream.build_fragment_stream(topic, allowed=is_still_allowed)
+    return build_fragment_stream(topic, allowed=is_still_allowed)
 
 
 def poll_incident(
@@ -153,7 +162,7 @@ def poll_incident(
     may(request.person, SEE_INTERNAL, subject).raise_if_denied()
     visibility = visibility or get_internal_visibility(request.person)
     audience = INTERNAL + visibility.key  # viewers with the same audience share one rendering
-    return stream.build_fragment_response(topic_name, subject.pk, audience)
+    return build_fragment_response(topic_name, subject.pk, audience)
 
 
 def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
@@ -161,18 +170,18 @@ def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     visibility_key = get_internal_visibility(request.person).key
     audience = INTERNAL + visibility_key
-    topic = stream.Topic(request.organisation.pk, topic_name, key=str(request.organisation.pk), audience=audience)
+    topic = Topic(request.organisation.pk, topic_name, key=str(request.organisation.pk), audience=audience)
 
     def has_same_visibility(person: Person) -> bool:
         return get_internal_visibility(person).key == visibility_key
 
-    return stream.build_fragment_stream(topic, allowed=_build_recheck(request.person, has_same_visibility))
+    return build_fragment_stream(topic, allowed=_build_recheck(request.person, has_same_visibility))
 
 
 def poll_overview(request: Request, topic_name: str) -> HttpResponse:
     """Return what the overview stream would send now. Raises `ForbiddenError`."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    return stream.build_fragment_response(topic_name, request.organisation.pk, get_internal_audience(request.person))
+    return build_fragment_response(topic_name, request.organisation.pk, get_internal_audience(request.person))
 
 
 def build_access_check(by: Principal, audience: str, subject: OrganisationRow) -> Callable[[], bool]:
@@ -245,16 +254,16 @@ def build_timeline_item(event: Event) -> TimelineEventResponse:
     return item
 
 
-@stream.event_feed(ITEM_TOPICS[INTERNAL], concerns=is_incident_event)
-@stream.event_feed(ITEM_TOPICS[EXTERNAL], concerns=is_stakeholder_event)
+@event_feed(ITEM_TOPICS[INTERNAL], concerns=is_incident_event)
+@event_feed(ITEM_TOPICS[EXTERNAL], concerns=is_stakeholder_event)
 def serialize_event(event: Event) -> str:
     """Serialize an event as JSON for members of the organisation."""
-    return stream.as_json(build_timeline_item(event).model_dump(mode="json"))
+    return as_json(build_timeline_item(event).model_dump(mode="json"))
 
 
-@stream.event_feed(SHARED_ITEM_TOPIC, concerns=is_stakeholder_event)
-@stream.event_feed(PUBLIC_ITEM_TOPIC, concerns=is_public_event)
+@event_feed(SHARED_ITEM_TOPIC, concerns=is_stakeholder_event)
+@event_feed(PUBLIC_ITEM_TOPIC, concerns=is_public_event)
 def serialize_public_event(event: Event) -> str:
     """Serialize an event as JSON for readers without an account."""
     item = EventResponse.for_anonymous_reader(apply_corrections(event))
-    return stream.as_json(item.model_dump(mode="json"))
+    return as_json(item.model_dump(mode="json"))

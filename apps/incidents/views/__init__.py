@@ -1,0 +1,3 @@
+from apps.incidents.views.forms import DeclareForm, NoteForm
+from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident, render_incident_page
+from apps.incidents.views.notes import submit_note

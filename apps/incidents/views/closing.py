@@ -10,7 +10,7 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from apps.core.forms import ReasonForm
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.incidents.views.lookup import get_internal_incident
 from apps.web.requests import Request
 
@@ -19,6 +19,6 @@ from apps.web.requests import Request
 def close_incident(request: Request, pk: UUID) -> HttpResponse:
     """Close the incident. A reason is required while follow-ups are open."""
     incident = get_internal_incident(request, pk)
-    operations.close(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
+    lifecycle.close(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(request, "Incident closed. Its history remains available.")
     return redirect("incidents:follow_ups", pk)

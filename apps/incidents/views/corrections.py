@@ -12,8 +12,9 @@ from django.views.decorators.http import require_http_methods
 
 from apps.core.forms import ReasonForm, capture_form_errors
 from apps.core.local_times import show_dst_notes
-from apps.incidents.lifecycle import corrections, operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.lifecycle import corrections
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
@@ -45,7 +46,7 @@ def update_severity(request: Request, pk: UUID) -> HttpResponse:
     form = SeverityForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
         return render_action_form(request, incident, form, "Change severity")
-    incident = operations.change_severity(incident, by=request.person, **form.cleaned_data)
+    incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
     messages.success(request, f"Severity set to {incident.severity}.")
     return redirect(incident)
 
@@ -60,13 +61,13 @@ def update_commander(request: Request, pk: UUID) -> HttpResponse:
         )
     form = CommanderForm(request.POST, incident=incident, person=request.person)
     if form.is_taking_command:
-        operations.take_command(incident, by=request.person)
+        lifecycle.take_command(incident, by=request.person)
         messages.success(request, "You are now the incident commander.")
         return redirect(incident)
     if not form.is_valid():
         return render_action_form(request, incident, form, "Assign commander")
     commander = form.cleaned_data["commander"]
-    operations.assign_command(incident, by=request.person, commander=commander)
+    lifecycle.assign_command(incident, by=request.person, commander=commander)
     messages.success(request, f"{commander.name} is now the incident commander.")
     return redirect(incident)
 
@@ -82,7 +83,7 @@ def update_cause(request: Request, pk: UUID) -> HttpResponse:
     if not form.is_valid():
         return render_action_form(request, incident, form, "Identify cause")
     no_release = form.cleaned_data["suspect"] is None  # a blank suspect states that no release caused the incident
-    operations.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
+    lifecycle.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
     messages.success(request, "Cause saved.")
     return redirect(incident)
 
@@ -92,7 +93,7 @@ def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     if request.method == "GET":
         return render_action_form(request, incident, ReopenForm(auto_id="reopen_%s"), "Reopen incident")
-    operations.reopen(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
+    lifecycle.reopen(incident, by=request.person, reason=ReasonForm(request.POST).get_reason())
     messages.success(
         request, f"{incident.reference} reopened. Post an update for anyone who was notified of the resolution."
     )

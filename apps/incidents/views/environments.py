@@ -16,16 +16,16 @@ from apps.core.exceptions import ApplicationError
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.core.pickers.picker import QuerySetPicker
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.environment_status import list_statuses
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.models.incidents import IMPACT_BY_SEVERITY, ImpactLevel, Incident
+from apps.incidents.models import IMPACT_BY_SEVERITY, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 

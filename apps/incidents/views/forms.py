@@ -13,15 +13,15 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
-from apps.deployments.models.services import Environment, ServiceComponent
+from apps.deployments.models import Environment, ServiceComponent
 from apps.incidents.impact import scope
 from apps.incidents.impact.affected import list_component_marks
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import FIELD_CLEANERS
-from apps.incidents.models.incidents import Client, ImpactLevel, Incident, Severity
+from apps.incidents.models import Client, ImpactLevel, Incident, Severity
 from apps.incidents.page.timeline import DELIVERY_KIND, FILTER_GROUPS, TimelineFilter
 from apps.timeline.event_kinds import list_verbose_kinds
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 
 class DeclareForm(forms.Form):

@@ -10,15 +10,15 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import add_form_error, clean_or_raise
 from apps.core.list_pages import ListPage, update_query_string
 from apps.core.local_times import show_dst_notes
+from apps.incidents import lifecycle
 from apps.incidents.impact import affected, reassessments
 from apps.incidents.impact.environment_status import describe_breaches, describe_firing_alerts
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.page import timeline as incident_timeline
 from apps.incidents.permissions import can_see_internal, may_declare, may_lead
 from apps.incidents.timeline import streams
@@ -34,7 +34,7 @@ from apps.incidents.views.list_filters import IncidentFilterForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline import entries as audit_entries
 from apps.web.requests import Request
-from apps.web.rest_api.pagination import paginate_pinned_first
+from apps.web.rest_api import paginate_pinned_first
 
 
 @require_GET
@@ -85,7 +85,7 @@ def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
         form = PrivacyRiskForm(initial={"at_risk": "yes" if incident.privacy_at_risk else "no"})
         return render_action_form(request, incident, form, "Set privacy risk")
     at_risk = clean_or_raise(PrivacyRiskForm(request.POST))["at_risk"]
-    operations.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
+    lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
     risk_label = "at risk" if at_risk else "not at risk"
     return _redirect_with_success(request, pk, f"Personal data or compliance marked as {risk_label}.")
 
@@ -132,7 +132,7 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
             context = {"incident": incident, "form": form, "breaches": breaches, "firing": firing}
             return render(request, "incidents/resolve_anyway.html", context, status=409)
     try:
-        operations.resolve(incident, by=request.person, anyway=form.is_confirmed, **form.cleaned_data)
+        lifecycle.resolve(incident, by=request.person, anyway=form.is_confirmed, **form.cleaned_data)
     except InvalidInputError as error:
         add_form_error(form, error)
         return render_action_form(request, incident, form, "Resolve incident")

@@ -6,13 +6,13 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import get_visibility
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.models.incidents import IncidentQuerySet, Severity
+from apps.incidents.models import IncidentQuerySet, Severity
 from apps.incidents.search.matching import filter_by_query
 from apps.incidents.states import IncidentState
-from apps.web.pickers.registry import get_picker
-from apps.web.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE, parse_query
+from apps.web.pickers import get_picker
+from apps.web.search import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE, parse_query
 
 
 class IncidentFilterForm(forms.Form):

@@ -10,12 +10,11 @@ from django.http import HttpResponse
 from django.shortcuts import render
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.core.exceptions import NotFoundError
 from apps.incidents.duplicates import redirect_if_merged
 from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.web.requests import Request
 
 

@@ -14,10 +14,10 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.lifecycle import merging
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
 

@@ -14,7 +14,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
-from apps.incidents.models.incidents import Attachment, Incident, Note
+from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.timeline import notes
 from apps.incidents.views.forms import NoteForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page

@@ -10,9 +10,9 @@ from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Person
 from apps.core.parsing.form_fields import DurationField
-from apps.deployments.views.forms import NamesField
+from apps.deployments.views import NamesField
 from apps.incidents.lifecycle import terms
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 
 DEFINITION_FIELDS = ("name", "meaning", "respond_minutes")
 

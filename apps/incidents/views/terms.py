@@ -8,7 +8,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
 from apps.incidents.lifecycle import terms as incident_terms
 from apps.incidents.views.term_forms import ClientsForm, SeveritiesForm

@@ -7,11 +7,11 @@ from datetime import date
 from django.http import HttpResponse
 from ninja import Field, Query, Router
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.metrics.segregation_of_duties import bundle, report
 from apps.metrics.segregation_of_duties.schemas import AuditedChangeResponse
 from apps.metrics.selection import build_selection
-from apps.people.audit_log.permissions import may_read_audit_log
+from apps.people.audit_log import may_read_audit_log
 from apps.web import rest_api
 from apps.web.requests import Request
 

@@ -14,7 +14,7 @@ from django.http import HttpResponse
 from ninja.responses import NinjaJSONEncoder
 
 from apps.accounts.models import AccessReview
-from apps.approvals.api.schemas import ApprovalRequestResponse
+from apps.approvals.api import ApprovalRequestResponse
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import format_timestamp
 from apps.core.csv_files import as_csv
@@ -22,8 +22,8 @@ from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import report
 from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, AuditedChangeResponse, iter_csv_rows
 from apps.metrics.selection import Selection
-from apps.rollbacks.models.runs import Rollback
-from apps.timeline.audit import export
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit import iter_export_lines
 
 MAX_PERIOD = timedelta(days=366)
 README_TEMPLATE = """{organisation}: changes from {since} to {until}
@@ -94,7 +94,7 @@ def _iter_files(selection: Selection) -> Iterator[BundleFile]:
     yield BundleFile("changes.json", [to_json_bytes(change_responses)])
     for change in changes:
         yield from iter_rollback_files(change.rollback)
-    audit_log_lines = export.iter_export_lines(selection.organisation, *selection.bounds)
+    audit_log_lines = iter_export_lines(selection.organisation, *selection.bounds)
     yield BundleFile("record.jsonl", (line.encode() for line in audit_log_lines))
     access_reviews = list(_iter_access_reviews(selection))
     yield BundleFile("access-reviews.json", [to_json_bytes(access_reviews)])

@@ -14,7 +14,7 @@ from apps.accounts.models import Organisation
 from apps.approvals.events import RULE_CHANGED, RULE_RETIRED, RuleDetails
 from apps.approvals.models import Vote
 from apps.metrics.selection import Selection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 
 BUILT_IN_AUTHOR = "Rollback Portal"

@@ -9,12 +9,12 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
 from apps.metrics.segregation_of_duties import bundle, report
 from apps.metrics.segregation_of_duties.schemas import CSV_COLUMNS, iter_csv_rows
 from apps.metrics.selection import Selection, build_selection
-from apps.people.audit_log.permissions import may_read_audit_log
+from apps.people.audit_log import may_read_audit_log
 from apps.web.requests import Request
 from apps.web.rest_api import csv_response, paginate_history, record_download
 

@@ -12,8 +12,7 @@ from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import ChatAccount
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_offline_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import SupportsMentionByEmail
 
@@ -26,7 +25,7 @@ def get_secret_fingerprint(connection: Connection) -> str:
     if not provider:
         return ""
     try:
-        config = credentials.load_offline_config(connection)
+        config = load_offline_config(connection)
         secret = provider.get_signing_secret(config)
     except (DecryptionError, EncryptionKeysError):
         return ""

@@ -12,8 +12,7 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import Scope
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import Scope, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import NotFoundError
 from apps.core.ids import new_id

@@ -1,0 +1,1 @@
+from apps.people.access.forms import TokenForm

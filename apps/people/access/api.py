@@ -11,10 +11,10 @@ from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts.authentication.token_format import SCOPES
+from apps.accounts.authentication import SCOPES
 from apps.accounts.models import GroupMapping, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import ForbiddenError
 from apps.people.access import tokens
 from apps.people.roles import directory_groups

@@ -9,7 +9,7 @@ from django import forms
 from django.http import QueryDict
 from django.utils import timezone
 
-from apps.accounts.authentication.token_format import SCOPES
+from apps.accounts.authentication import SCOPES
 from apps.accounts.models import Organisation, Role
 from apps.people.roles.staffing import find_unused_roles
 from apps.people.roles.widgets import RoleRadios

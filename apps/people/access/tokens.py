@@ -9,12 +9,11 @@ from typing import NamedTuple
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.authentication.token_format import APPROVE, SCOPES, generate_secret
+from apps.accounts.authentication import APPROVE, SCOPES, generate_secret
 from apps.accounts.events import TOKEN_CREATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.audit_log import SYSTEM, record_event
 

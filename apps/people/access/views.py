@@ -12,11 +12,11 @@ from django.urls import reverse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import GroupMapping, Person, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.forms import capture_form_errors
 from apps.people.access import tokens
 from apps.people.access.forms import MappingForm, ServiceTokenForm

@@ -8,10 +8,10 @@ from typing import Annotated
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts.authentication import mfa_policy
+from apps.accounts.authentication import set_mfa_required
 from apps.accounts.models import AccessReview
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.people.access_review import confirmation
 from apps.people.access_review.listing import compute_digest, list_access_entries
 from apps.people.access_review.schemas import (
@@ -107,7 +107,7 @@ def list_access_confirmations(
 def set_two_factor_policy(request: Request, body: TwoFactorPolicyChange) -> TwoFactorPolicyResponse:
     """You must enable 2FA on your own account before you can require it. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    organisation = mfa_policy.set_mfa_required(request.organisation, body.required, by=rest_api.require_person(request))
+    organisation = set_mfa_required(request.organisation, body.required, by=rest_api.require_person(request))
     required_since = organisation.mfa_required_since
     return TwoFactorPolicyResponse(
         required=required_since is not None,

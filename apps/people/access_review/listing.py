@@ -16,7 +16,7 @@ from allauth.mfa.models import Authenticator
 from django.db.models import Prefetch, QuerySet
 from django.utils import timezone
 
-from apps.accounts.authentication.mfa_policy import PRIVILEGED_PERMISSIONS
+from apps.accounts.authentication import PRIVILEGED_PERMISSIONS
 from apps.accounts.models import Grant, Organisation, Person, Role, Token
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.core.clock import format_timestamp

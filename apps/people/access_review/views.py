@@ -8,11 +8,10 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication import mfa_policy
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import has_mfa, require_recent_sign_in, set_mfa_required
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list
 from apps.people.access_review import confirmation, listing
@@ -40,7 +39,7 @@ def show_review(request: Request) -> HttpResponse:
         "names_without_mfa": [entry.person.name for entry in entries if entry.is_privileged and not entry.factors],
         "pending_changes": list_pending_changes(request.organisation),
         "mfa_required_since": request.organisation.mfa_required_since,
-        "viewer_has_mfa": mfa_policy.has_mfa(request.person.user),
+        "viewer_has_mfa": has_mfa(request.person.user),
     }
     return render(request, "people/access_review.html", context)
 
@@ -62,7 +61,7 @@ def set_mfa_requirement(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     require_recent_sign_in(request, next_url=reverse("people:access_review"))
     required = clean_or_raise(MfaRequirementForm(request.POST))["mfa_required"]
-    organisation = mfa_policy.set_mfa_required(request.organisation, required, by=request.person)
+    organisation = set_mfa_required(request.organisation, required, by=request.person)
     if required:
         messages.success(request, "Two-factor authentication is now required.")
     elif organisation.mfa_required_since is None:  # otherwise the change is waiting for approval

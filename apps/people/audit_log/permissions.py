@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import PermissionResult
 from apps.web.requests import Request
 

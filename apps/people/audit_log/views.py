@@ -8,7 +8,7 @@ from django.views.decorators.http import require_GET
 
 from apps.people.audit_log.permissions import may_read_audit_log
 from apps.timeline import entries
-from apps.timeline.audit import daily_check
+from apps.timeline.audit.daily_check import load_latest_report
 from apps.timeline.models import Event, EventQuerySet
 from apps.web.requests import Request
 
@@ -37,7 +37,7 @@ def audit_log_page(request: Request) -> HttpResponse:
         page_events = page_events[:PAGE_SIZE]
         next_page_url = _build_query_string(request, before=str(page_events[-1].seq))
 
-    latest_integrity_check = daily_check.load_latest_report()
+    latest_integrity_check = load_latest_report()
     verification = None
     if latest_integrity_check and latest_integrity_check.records:  # omit a check that had nothing to verify
         verification = latest_integrity_check.for_organisation(request.organisation)

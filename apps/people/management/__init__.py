@@ -1,0 +1,1 @@
+from apps.people.management.errors import as_command_error, ask_confirmation, get_organisation

@@ -14,7 +14,7 @@ from pydantic import Field
 
 from apps.accounts.models import OnCallOverride, Person, Role, Rotation
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.people.on_call import rotations, schedule
 from apps.web import rest_api
 from apps.web.requests import Request

@@ -12,17 +12,27 @@ from django.utils import timezone
 
 from apps.accounts.models import Holiday
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
 from apps.core.parsing.date_ranges import LabelledDates, expand_date_range, parse_date_range
 from apps.core.parsing.datetimes import is_time_of_day, parse_date, starts_with_date
 from apps.core.parsing.whitespace import excerpt, is_printable, normalise_whitespace
 from apps.people.on_call.working_days import get_calendar, set_calendar
-from apps.web.bulk_import.calendar_file import MAX_YEAR, NOT_ALL_DAY_MESSAGE
-from apps.web.bulk_import.columns import Column, Selection, normalise_heading
-from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
-from apps.web.bulk_import.statuses import is_null, parse_boolean, read_flag
-from apps.web.bulk_import.table import Row
+from apps.web.bulk_import import (
+    MAX_YEAR,
+    NOT_ALL_DAY_MESSAGE,
+    Column,
+    ImportContext,
+    ImportEntry,
+    Importer,
+    Row,
+    RowParser,
+    Selection,
+    is_null,
+    normalise_heading,
+    parse_boolean,
+    read_flag,
+)
 
 COLUMNS = (
     Column("day", (

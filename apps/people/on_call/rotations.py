@@ -12,8 +12,7 @@ from django.utils import timezone
 from apps.accounts.events import OVERRIDE_CREATED, OVERRIDE_ENDED, ROTATION_SET
 from apps.accounts.models import Duty, OnCallOverride, Organisation, Person, Role, Rotation, RotationMember
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.core.parsing.whitespace import is_printable
 from apps.core.time_zones import get_zone_names

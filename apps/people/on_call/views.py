@@ -14,7 +14,7 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.models import Duty, OnCallOverride, Person, Rotation
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
@@ -22,7 +22,7 @@ from apps.core.pickers.picker import Picker
 from apps.people.on_call import rotations, schedule, shift_calendar
 from apps.people.on_call.forms import OverrideForm, RotationForm
 from apps.web import rest_api
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
 

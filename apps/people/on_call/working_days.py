@@ -15,8 +15,7 @@ from holidays.registry import EntityLoader
 from apps.accounts.events import WORKING_DAYS_SET
 from apps.accounts.models import Holiday, Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import is_printable
 from apps.timeline.audit_log import record_event

@@ -10,11 +10,11 @@ from ninja import Query, Router
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.people.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.people.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
 from apps.web import rest_api
-from apps.web.bulk_import import api as import_api
+from apps.web.bulk_import import OPENAPI_REQUEST_BODY, DatedImportOptions, ImportResponse, handle_import
 from apps.web.requests import Request
 
 router = Router(tags=["people"])
@@ -88,10 +88,10 @@ def set_working_days(request: Request, body: HolidayCalendarUpdate) -> BusinessC
 
 @router.post(
     "/business-days/import",
-    response=import_api.ImportResponse,
-    openapi_extra=import_api.OPENAPI_REQUEST_BODY,
+    response=ImportResponse,
+    openapi_extra=OPENAPI_REQUEST_BODY,
     summary="Import holidays",
 )
-def import_holidays(request: Request, query: Query[import_api.DatedImportOptions]) -> import_api.ImportResponse:
+def import_holidays(request: Request, query: Query[DatedImportOptions]) -> ImportResponse:
     """Accepts `text/calendar`, or a table with the columns day, until, name and worked. Existing days are kept."""
-    return import_api.handle_import(request, HOLIDAY_IMPORTER, query)
+    return handle_import(request, HOLIDAY_IMPORTER, query)

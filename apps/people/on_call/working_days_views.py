@@ -12,7 +12,7 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
 from apps.core.parsing import ParseError
 from apps.core.parsing.date_ranges import parse_date_range

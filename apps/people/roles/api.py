@@ -12,8 +12,7 @@ from pydantic import Field
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS, SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
+from apps.accounts.permissions import ENVIRONMENT_LABEL, SERVICE_LABEL, may_in_any_scope
 from apps.people.roles import changes
 from apps.people.roles.pages import get_roles
 from apps.people.roles.schemas import (

@@ -18,8 +18,7 @@ from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANT_CHANGED,
 from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleAssignment, Substitute
 from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label
+from apps.accounts.permissions import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label, may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.isolation.foreign_keys import OrganisationRow

@@ -13,8 +13,7 @@ from apps.accounts.events import GROUP_CLAIM_OVERAGE, GROUP_MAPPED, GROUP_UNMAPP
 from apps.accounts.grants import get_role_permissions
 from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, Principal, may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.people import provisioning
 from apps.timeline.audit_log import SYSTEM, record_event

@@ -8,7 +8,7 @@ from django.http import QueryDict
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 PERMISSION_CHOICES = [(permission, label.capitalize()) for permission, label in PERMISSION_LABELS.items()]
 SCOPED_PERMISSION_CHOICES = [

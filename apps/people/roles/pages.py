@@ -9,8 +9,7 @@ from django.db.models import Prefetch, QuerySet
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Grant, Organisation, Person, Role, Substitute
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, may
 from apps.people.roles.holders import list_holders
 from apps.people.roles.staffing import RoleStaffing, assess_staffing, list_requirements
 

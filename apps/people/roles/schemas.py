@@ -14,9 +14,7 @@ from pydantic import Field
 
 from apps.accounts.models import Grant, Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import Principal, can_see, may_in_any_scope
 from apps.web import rest_api
 
 

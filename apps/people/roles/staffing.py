@@ -14,8 +14,7 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.accounts.models import Membership, Person, Role, RoleAssignment
-from apps.accounts.permissions.scopes import ORGANISATION_SCOPE, Scope
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import ORGANISATION_SCOPE, Scope, get_visibility
 from apps.accounts.standard_roles import STANDARD_ROLES, STARTER_ROLES
 from apps.core.hooks import HookList
 from apps.people.roles.holders import Holder

@@ -8,11 +8,11 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
 from apps.core.list_pages import search_list
 from apps.people.roles import changes, pages

@@ -5,16 +5,16 @@ from __future__ import annotations
 from django.db import transaction
 from django.http import HttpRequest
 
-from apps.accounts.authentication.token_format import generate_secret
+from apps.accounts.authentication import generate_secret
 from apps.accounts.events import TOKEN_CREATED
 from apps.accounts.models import Person, ScimChange, ScimDirectory, Token
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.api.problems import UnauthenticatedError
 from apps.people import provisioning
 from apps.people.access import tokens as access_tokens
 from apps.timeline.audit_log import record_event
-from apps.web.rest_api import tokens
+from apps.web import rest_api
 
 INVALID_TOKEN_MESSAGE = "Missing or invalid SCIM token. Create one under Settings → Provisioning."  # noqa: S105
 
@@ -30,9 +30,9 @@ def create_token(*, by: Person) -> access_tokens.IssuedToken:
         name="SCIM",
         prefix=generated.prefix,
         secret_hash=generated.secret_hash,
-        scopes=[tokens.SCIM_SCOPE],
+        scopes=[rest_api.SCIM_SCOPE],
     )
-    record_event(TOKEN_CREATED, token, by=by, name=token.name, owner="a service", scopes=tokens.SCIM_SCOPE)
+    record_event(TOKEN_CREATED, token, by=by, name=token.name, owner="a service", scopes=rest_api.SCIM_SCOPE)
 
     directory = provisioning.lock_directory(by.organisation_id) or ScimDirectory(organisation=by.organisation, owner=by)
     # Remember who created earlier tokens: approval requests for SCIM changes treat them as involved.
@@ -62,8 +62,8 @@ def revoke_token(*, by: Person) -> None:
 def authenticate(request: HttpRequest) -> Token:
     """Return the request's SCIM token and count the call. Raises UnauthenticatedError or RateLimitError."""
     scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
-    token = tokens.authenticate(secret.strip(), request, for_scim=True) if scheme.lower() == "bearer" else None
+    token = rest_api.authenticate(secret.strip(), request, for_scim=True) if scheme.lower() == "bearer" else None
     if token is None:
         raise UnauthenticatedError(INVALID_TOKEN_MESSAGE)
-    tokens.count_call(token)
+    rest_api.count_call(token)
     return token

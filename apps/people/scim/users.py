@@ -16,7 +16,7 @@ from django.db.models import Q, QuerySet
 from apps.accounts import lifecycle
 from apps.accounts.events import PERSON_RENAMED
 from apps.accounts.models import Person, ScimChange, ScimDirectory, ScimUser
-from apps.accounts.permissions.actors import SCIM
+from apps.accounts.permissions import SCIM
 from apps.people import address_reuse, provisioning
 from apps.people.scim.resources import User, UserResource, parse_id
 from apps.people.users import invitations

@@ -20,11 +20,11 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import PendingChange, list_pending_changes
 from apps.accounts.models import GroupMapping, Person, ScimChange, ScimDirectory, ScimGroup, Token
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.api.problems import BodyTooLargeError, scim_error_response
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.list_pages import search_queryset

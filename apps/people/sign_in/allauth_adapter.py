@@ -18,8 +18,7 @@ from django.utils import timezone
 from django.utils.http import url_has_allowed_host_and_scheme
 
 from apps.accounts import membership
-from apps.accounts.authentication import sessions
-from apps.accounts.authentication.sessions import list_active_people
+from apps.accounts.authentication import list_active_people, revoke_sessions
 from apps.accounts.events import PASSWORD_CHANGED
 from apps.accounts.models import User
 from apps.core.email_layout import render_email
@@ -81,7 +80,7 @@ class AccountAdapter(DefaultAccountAdapter):
             membership.accept_sole_invitation(user)
         request = context.request
         current_session_key = request.session.session_key if request.user == user else None
-        sessions.revoke_sessions(user, except_key=current_session_key)
+        revoke_sessions(user, except_key=current_session_key)
         with unrestricted():  # bypass row-level security to reach all of the user's organisations
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())

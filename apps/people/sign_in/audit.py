@@ -17,7 +17,7 @@ from django.db.models import Q
 from django.http import HttpRequest
 from django.utils import timezone
 
-from apps.accounts.authentication import rate_limits, sessions
+from apps.accounts.authentication import describe_user_agent, get_client_ip, record_account_event
 from apps.accounts.events import SIGN_IN_FAILED, SIGNED_IN, SIGNED_OUT
 from apps.accounts.models import FailedSignIn, Person, User
 from apps.core.periodic_tasks import periodic_task
@@ -35,22 +35,22 @@ METHOD_LABELS = {"totp": "an authentication code", "recovery_codes": "a recovery
 
 def record_sign_in(request: HttpRequest, user: User) -> None:
     """Record a sign-in in each organisation where the user is active. Must run in a transaction."""
-    browser = sessions.describe_user_agent(request.headers.get("User-Agent", ""))
-    client_ip = rate_limits.get_client_ip(request) or "localhost"
+    browser = describe_user_agent(request.headers.get("User-Agent", ""))
+    client_ip = get_client_ip(request) or "localhost"
     methods = _describe_auth_methods(request, user)
-    organisation_count = sessions.record_account_event(SIGNED_IN, user, ways=methods, browser=browser, place=client_ip)
+    organisation_count = record_account_event(SIGNED_IN, user, ways=methods, browser=browser, place=client_ip)
     if organisation_count == 0:  # a user who is deactivated everywhere gets no access, so audit this as a failure
         queue_failure(request, user.email, DEACTIVATED)
 
 
 def record_sign_out(user: Any) -> None:
     with transaction.atomic():
-        sessions.record_account_event(SIGNED_OUT, user)
+        record_account_event(SIGNED_OUT, user)
 
 
 def queue_failure(request: HttpRequest, email: str, reason: str) -> None:
     """Store a failed attempt for a worker to record. Behaves the same whether or not the account exists."""
-    client_ip = rate_limits.get_client_ip(request)[:60]
+    client_ip = get_client_ip(request)[:60]
     FailedSignIn.objects.create(email=email.strip().lower()[:254], ip_address=client_ip, reason=reason)
 
 

@@ -16,7 +16,7 @@ from django.core.cache import cache
 from django.db import transaction
 from django.http import HttpRequest
 
-from apps.accounts.authentication import sessions
+from apps.accounts.authentication import record_account_event, revoke_sessions
 from apps.accounts.events import SIGNED_OUT_BY_SSO
 from apps.accounts.models import User
 from apps.people.sign_in import id_tokens, single_sign_on
@@ -84,9 +84,9 @@ def _revoke_sessions(uid: str, sso_session_id: str) -> int:
     if account is None:
         return 0
     session_keys = _find_session_keys(account.user, sso_session_id) if sso_session_id else None
-    revoked_count = sessions.revoke_sessions(account.user, only_keys=session_keys)
+    revoked_count = revoke_sessions(account.user, only_keys=session_keys)
     if revoked_count:
-        sessions.record_account_event(SIGNED_OUT_BY_SSO, account.user, service=single_sign_on.get_sso_config().name)
+        record_account_event(SIGNED_OUT_BY_SSO, account.user, service=single_sign_on.get_sso_config().name)
     return revoked_count
 
 

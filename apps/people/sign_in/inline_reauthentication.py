@@ -7,7 +7,7 @@ from typing import cast
 from allauth.account.forms import ReauthenticateForm
 from django.http import HttpRequest
 
-from apps.accounts.authentication import reauthentication
+from apps.accounts.authentication import complete_reauthentication, has_recent_sign_in
 from apps.accounts.models import User
 from apps.people.sign_in import audit
 
@@ -19,12 +19,12 @@ def verify_inline_password(request: HttpRequest) -> str:
     at sign-in.
     """
     password = request.POST.get("password", "")
-    if not password or reauthentication.has_recent_sign_in(request):
+    if not password or has_recent_sign_in(request):
         return ""
     user = cast(User, request.user)
     form = ReauthenticateForm(user=user, data={"password": password})
     if form.is_valid():
-        reauthentication.complete_reauthentication(request, form)
+        complete_reauthentication(request, form)
         return ""
     audit.queue_failure(request, user.email, audit.REAUTHENTICATION_FAILED)
     return " ".join(form.errors.get("password", ["Incorrect password."]))

@@ -16,12 +16,11 @@ from django.db import transaction
 from django.http import HttpRequest, QueryDict
 from fido2.webauthn import AuthenticationResponse, RegistrationResponse
 
-from apps.accounts.authentication import sessions
-from apps.accounts.authentication.sessions import list_active_people
+from apps.accounts.authentication import list_active_people, record_account_event, revoke_sessions
 from apps.accounts.events import FACTOR_ADDED, FACTOR_REMOVED, MFA_RESET, RECOVERY_CODES_REGENERATED
 from apps.accounts.models import Membership, Person, User
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import System, record_event
 
@@ -89,7 +88,7 @@ def add_authenticator_app(request: HttpRequest, secret: str) -> list[str]:
         raise ApplicationError("An authenticator app is already set up. Remove it before adding another.")
     TOTP.activate(user, secret)
     clear_totp_secret(request)
-    sessions.record_account_event(FACTOR_ADDED, user, factor=TOTP_LABEL)
+    record_account_event(FACTOR_ADDED, user, factor=TOTP_LABEL)
     return _create_codes_if_missing(user)
 
 
@@ -102,7 +101,7 @@ def add_passkey(request: HttpRequest, name: str, credential: dict[str, object]) 
             f"You have reached the limit of {MAX_PASSKEYS} passkeys. Remove one before adding another."
         )
     WebAuthn.add(user, name, credential)
-    sessions.record_account_event(FACTOR_ADDED, user, factor=f"the passkey {name}")
+    record_account_event(FACTOR_ADDED, user, factor=f"the passkey {name}")
     return _create_codes_if_missing(user)
 
 
@@ -112,7 +111,7 @@ def remove_factor(request: HttpRequest, factor: Authenticator) -> None:
     user = _lock_user(request)
     label = TOTP_LABEL if factor.type == Authenticator.Type.TOTP else f"the passkey {_get_display_name(factor)}"
     factor.delete()
-    sessions.record_account_event(FACTOR_REMOVED, user, factor=label)
+    record_account_event(FACTOR_REMOVED, user, factor=label)
     remaining = Authenticator.objects.filter(user=user)
     if not remaining.exclude(type=Authenticator.Type.RECOVERY_CODES).exists():
         remaining.delete()
@@ -126,7 +125,7 @@ def regenerate_recovery_codes(request: HttpRequest) -> list[str]:
     if not authenticators.exclude(type=Authenticator.Type.RECOVERY_CODES).exists():
         raise ApplicationError("Set up an authenticator app or a passkey before generating recovery codes.")
     authenticators.filter(type=Authenticator.Type.RECOVERY_CODES).delete()
-    sessions.record_account_event(RECOVERY_CODES_REGENERATED, user)
+    record_account_event(RECOVERY_CODES_REGENERATED, user)
     return _create_codes_if_missing(user)
 
 
@@ -147,7 +146,7 @@ def reset_factors(person: Person, *, by: Person | System) -> None:
             "They must use a recovery code."
         )
     Authenticator.objects.filter(user=person.user).delete()
-    sessions.revoke_sessions(person.user)
+    revoke_sessions(person.user)
     record_event(MFA_RESET, person, by=by, name=person.name)
 
 

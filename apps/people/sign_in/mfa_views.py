@@ -24,8 +24,12 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 from fido2.webauthn import AuthenticationResponse, RegistrationResponse
 
-from apps.accounts.authentication import mfa_policy, rate_limits
-from apps.accounts.authentication.reauthentication import may_enrol_first_factor, require_recent_sign_in
+from apps.accounts.authentication import (
+    apply_rate_limit_status,
+    may_enrol_first_factor,
+    may_proceed_under_mfa_policy,
+    require_recent_sign_in,
+)
 from apps.core.exceptions import NotFoundError
 from apps.people.sign_in import audit, mfa
 from apps.people.sign_in.allauth_adapter import get_next_url
@@ -40,7 +44,7 @@ MAX_PASSKEY_NAME_LENGTH = 80
 @require_GET
 def mfa_required(request: Request) -> HttpResponse:
     """Explain that the organisation requires MFA, and offer to set it up."""
-    if mfa_policy.may_proceed_under_mfa_policy(request.person):
+    if may_proceed_under_mfa_policy(request.person):
         return redirect(request.session.get(NEXT_URL_SESSION_KEY, "incidents:home"))
     return render(request, "mfa/setup_required.html")
 
@@ -67,7 +71,7 @@ def authenticate(request: HttpRequest) -> HttpResponse:
     has_passkey = any(factor.is_passkey for factor in mfa.list_factors(stage.login.user))
     context = {"form": code_form, "has_passkey": has_passkey, "submitted_form": bound_form}
     response = render(request, "mfa/authenticate.html", context)
-    return rate_limits.apply_rate_limit_status(response, bound_form)
+    return apply_rate_limit_status(response, bound_form)
 
 
 @login_not_required
@@ -102,7 +106,7 @@ def add_authenticator_app(request: Request) -> HttpResponse:
     qr_data_url = f"data:image/svg+xml;base64,{b64encode(qr_svg.encode()).decode()}"
     context = {"form": form, "secret": form.secret, "qr_data_url": qr_data_url}
     response = render(request, "mfa/app.html", context, status=400 if form.is_bound else 200)
-    return rate_limits.apply_rate_limit_status(response, form)
+    return apply_rate_limit_status(response, form)
 
 
 @never_cache

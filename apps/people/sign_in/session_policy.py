@@ -10,7 +10,7 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.utils.deprecation import MiddlewareMixin
 
-from apps.accounts.authentication import mfa_policy, sessions
+from apps.accounts.authentication import may_proceed_under_mfa_policy, update_session_expiry
 from apps.core.base_path import is_api_path
 
 NEXT_URL_SESSION_KEY = "wished_page"  # the page to return to after MFA setup
@@ -42,7 +42,7 @@ class SessionPolicyMiddleware(MiddlewareMixin):
         is_public_view = not getattr(view, "login_required", True)
         if is_public_view or route.view_name in EXEMPT_VIEWS:
             return None
-        if mfa_policy.may_proceed_under_mfa_policy(person):
+        if may_proceed_under_mfa_policy(person):
             return None
         if request.headers.get("HX-Request") == "true":
             return HttpResponse(status=204, headers={"HX-Redirect": reverse(MFA_REQUIRED_VIEW)})
@@ -53,5 +53,5 @@ class SessionPolicyMiddleware(MiddlewareMixin):
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         """Update the session's expiry. API requests have no session."""
         if not is_api_path(request.path) and hasattr(request, "user") and request.user.is_authenticated:
-            sessions.update_session_expiry(request)
+            update_session_expiry(request)
         return response

@@ -30,8 +30,13 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts import membership
-from apps.accounts.authentication import reauthentication
-from apps.accounts.authentication.sessions import list_active_people, reclaim_account
+from apps.accounts.authentication import (
+    list_active_people,
+    may_enrol_first_factor,
+    reclaim_account,
+    store_sso_auth_time,
+    store_sso_identification,
+)
 from apps.accounts.events import SSO_ACCOUNT_LINKED
 from apps.accounts.models import Person, User
 from apps.people.roles import directory_groups
@@ -227,7 +232,7 @@ def render_rejection(request: HttpRequest, reason: str) -> HttpResponse:
     context = {
         "reason": reason,
         "sso_provider": settings.SINGLE_SIGN_ON,
-        "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
+        "may_enrol_first_factor": may_enrol_first_factor(request),
     }
     return render(request, "socialaccount/denied.html", context, status=403)
 
@@ -297,11 +302,11 @@ def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, cla
     supports_reauthentication = get_sso_config().supports_reauthentication
     if not supports_reauthentication or auth_time is None:
         # The provider cannot prove a new sign-in, so the user needs local MFA instead. Briefly allow them to enrol.
-        reauthentication.store_sso_identification(request)
+        store_sso_identification(request)
     if not supports_reauthentication:
         return
     if auth_time is None or auth_time < redirected_at - MAX_CLOCK_SKEW_SECONDS:
         raise SignInRejectedError(
             "Reauthentication failed because the identity provider did not confirm a new sign-in. Nothing was changed."
         )
-    reauthentication.store_sso_auth_time(request, auth_time)
+    store_sso_auth_time(request, auth_time)

@@ -23,7 +23,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication import reauthentication
+from apps.accounts.authentication import may_enrol_first_factor, store_sso_auth_time, store_sso_identification
 from apps.people.sign_in import backchannel_logout, single_sign_on
 from apps.people.sign_in.allauth_adapter import get_next_url
 from apps.people.sign_in.id_tokens import InvalidTokenError
@@ -152,13 +152,13 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
     """
     sso_config = single_sign_on.get_sso_config()
     if auth_time is not None:
-        reauthentication.store_sso_auth_time(request, auth_time)
+        store_sso_auth_time(request, auth_time)
     cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication
     if cannot_reauthenticate or single_sign_on.is_recently_linked(request.user):
         # Adding a first passkey normally requires reauthentication. Waive that for a few minutes if the provider
         # cannot reauthenticate, or if this is the user's first SSO sign-in.
-        reauthentication.store_sso_identification(request)
-    if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
+        store_sso_identification(request)
+    if cannot_reauthenticate and may_enrol_first_factor(request):
         messages.info(
             request,
             f"{sso_config.name} does not support reauthentication, which approvals require. Add a passkey in "

@@ -22,7 +22,13 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_POST
 from fido2.webauthn import AuthenticationResponse
 
-from apps.accounts.authentication import rate_limits, reauthentication
+from apps.accounts.authentication import (
+    apply_rate_limit_status,
+    complete_reauthentication,
+    get_reauthentication_methods,
+    may_enrol_first_factor,
+    require_recent_sign_in,
+)
 from apps.accounts.models import Organisation, User
 from apps.people.sign_in import audit, mfa
 from apps.people.sign_in.allauth_adapter import get_next_url
@@ -47,7 +53,7 @@ class SignInView(LoginView):
         """Queue the failure for the audit log and redisplay the form, with status 429 if rate limited."""
         if "login" in form.cleaned_data and "password" in form.cleaned_data:
             audit.queue_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
-        return rate_limits.apply_rate_limit_status(super().form_invalid(form), form)
+        return apply_rate_limit_status(super().form_invalid(form), form)
 
     def get_context_data(self, **kwargs: object) -> dict[str, object]:
         """Add the SSO provider, and the setup command if no organisation exists yet."""
@@ -69,7 +75,7 @@ login = SignInView.as_view()
 @require_http_methods(["GET", "POST"])
 def reauthenticate(request: HttpRequest) -> HttpResponse:
     """Prompt for a password, code, passkey or SSO sign-in, then return to the original page."""
-    methods = reauthentication.get_reauthentication_methods(request.user)
+    methods = get_reauthentication_methods(request.user)
     # A method is identified by the name of the form field that it submits. SSO has no form.
     form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
     forms = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
@@ -81,7 +87,7 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
         form_data = mfa.sanitise_credential(request.POST, AuthenticationResponse)
         submitted_form = _strip_hints(form_class(user=request.user, data=form_data))
         if submitted_form.is_valid():
-            reauthentication.complete_reauthentication(request, submitted_form)
+            complete_reauthentication(request, submitted_form)
             return redirect(get_next_url(request))
         audit.queue_failure(request, cast(User, request.user).email, audit.REAUTHENTICATION_FAILED)
         forms[submitted_method] = submitted_form
@@ -94,15 +100,15 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
         "forms": forms,
         "next": get_next_url(request),
         "submitted_form": submitted_form,
-        "may_enrol_first_factor": reauthentication.may_enrol_first_factor(request),
+        "may_enrol_first_factor": may_enrol_first_factor(request),
     }
     response = render(request, "account/reauthenticate.html", context)
-    return rate_limits.apply_rate_limit_status(response, submitted_form)
+    return apply_rate_limit_status(response, submitted_form)
 
 
 def set_password(request: HttpRequest) -> HttpResponse:
     """Let an SSO-only user set a first password, after reauthenticating with the provider."""
-    reauthentication.require_recent_sign_in(request, next_url=request.path)
+    require_recent_sign_in(request, next_url=request.path)
     return allauth.password_set(request)
 
 

@@ -11,12 +11,12 @@ from pydantic import Field
 from apps.accounts import lifecycle
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.people.roles.schemas import ChangedPersonResponse, PersonResponse
 from apps.people.users import duplicate_accounts, erasure, invitations, invite_links
 from apps.people.users.people_import import PEOPLE_IMPORTER
 from apps.web import rest_api
-from apps.web.bulk_import import api as import_api
+from apps.web.bulk_import import OPENAPI_REQUEST_BODY, ImportOptions, ImportResponse, handle_import
 from apps.web.requests import Request
 
 router = Router(tags=["people"])
@@ -63,7 +63,7 @@ def create_person(request: Request, body: NewPerson) -> Status[ChangedPersonResp
     return Status(201, ChangedPersonResponse.from_model(person, request.actor))
 
 
-class PeopleImportOptions(import_api.ImportOptions):
+class PeopleImportOptions(ImportOptions):
     """Options that apply to the whole import."""
 
     invite: bool = Field(False, description="Send an invitation email to each imported user.")
@@ -71,13 +71,13 @@ class PeopleImportOptions(import_api.ImportOptions):
 
 @router.post(
     "/people/import",
-    response=import_api.ImportResponse,
-    openapi_extra=import_api.OPENAPI_REQUEST_BODY,
+    response=ImportResponse,
+    openapi_extra=OPENAPI_REQUEST_BODY,
     summary="Import users",
 )
-def import_people(request: Request, query: Query[PeopleImportOptions]) -> import_api.ImportResponse:
+def import_people(request: Request, query: Query[PeopleImportOptions]) -> ImportResponse:
     """Columns: email, name, roles and phone, in any order. Invitation emails are sent only with `invite`."""
-    return import_api.handle_import(request, PEOPLE_IMPORTER, query)
+    return handle_import(request, PEOPLE_IMPORTER, query)
 
 
 @router.get("/people/{id}", response=PersonResponse, summary="Get a user")

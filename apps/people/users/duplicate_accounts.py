@@ -19,7 +19,7 @@ from apps.accounts.dual_control import PendingChange, SensitiveChange, request_s
 from apps.accounts.events import MARKED_NOT_DUPLICATE
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
 

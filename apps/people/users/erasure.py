@@ -15,7 +15,7 @@ from apps.accounts import grants, lifecycle
 from apps.accounts.events import PERSON_ERASED
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError
 from apps.core.hooks import HookList
 from apps.people import address_reuse, provisioning

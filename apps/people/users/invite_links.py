@@ -19,14 +19,14 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts import membership
-from apps.accounts.authentication.sessions import reclaim_account
+from apps.accounts.authentication import reclaim_account
 from apps.accounts.dual_control import PendingChange, SensitiveChange, list_pending_changes, request_second_approval
 from apps.accounts.events import EMAIL_CHANGED, INVITE_LINK_APPROVED, INVITE_LINK_COPIED, INVITE_LINK_USED, PERSON_ADDED
 from apps.accounts.grants import get_combined_permissions
 from apps.accounts.lifecycle import lock_person
 from apps.accounts.models import Person, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted

@@ -9,11 +9,11 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts import membership
-from apps.accounts.authentication import sessions
+from apps.accounts.authentication import list_active_sessions
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Organisation, Person, Role, Token
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS, SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.list_pages import ListPage, search_list, search_queryset
 from apps.people.access_review import confirmation
 from apps.people.access_review.listing import group_factors_by_user
@@ -142,7 +142,7 @@ def build_profile_context(viewer: Person) -> dict[str, object]:
         "factors": factors,
         "has_app": any(not factor.is_passkey for factor in factors),
         "unused_code_count": mfa.count_unused_codes(viewer.user),
-        "sessions": sessions.list_active_sessions(viewer.user),
+        "sessions": list_active_sessions(viewer.user),
         "roles": list(viewer.roles.order_by("name")),
         "tokens": list(Token.objects.filter(person=viewer).order_by("-created_at")),
     }

@@ -15,15 +15,23 @@ from apps.accounts import lifecycle
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Person, Role
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone
 from apps.core.parsing.whitespace import excerpt, is_printable, normalise_whitespace
 from apps.people.users import invitations
-from apps.web.bulk_import.columns import Column, Selection, normalise_heading
-from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
-from apps.web.bulk_import.statuses import ACCOUNT_STATUS_COLUMN, read_account_status
-from apps.web.bulk_import.table import Row
+from apps.web.bulk_import import (
+    ACCOUNT_STATUS_COLUMN,
+    Column,
+    ImportContext,
+    ImportEntry,
+    Importer,
+    Row,
+    RowParser,
+    Selection,
+    normalise_heading,
+    read_account_status,
+)
 
 SIGN_IN_HEADINGS = (
     "user principal name", "upn", "user name", "login", "user login", "okta username", "saml name id",

@@ -8,10 +8,10 @@ from django.db.models import Case, Q, QuerySet, Value, When
 
 from apps.accounts.models import Membership, Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.core.pickers.picker import QuerySetPicker
 from apps.people.on_call.schedule import list_on_call
-from apps.web.pickers.registry import picker_factory
+from apps.web.pickers import picker_factory
 
 
 class PeoplePicker(QuerySetPicker):

@@ -11,8 +11,12 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
-from apps.accounts.authentication import sessions
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import (
+    end_other_sessions,
+    pop_pending_form,
+    require_recent_sign_in,
+    rotate_session_key,
+)
 from apps.accounts.models import Token
 from apps.core.forms import capture_form_errors
 from apps.people.access import tokens
@@ -73,7 +77,7 @@ def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
 
 @require_POST
 def revoke_other_sessions(request: Request) -> HttpResponse:
-    revoked_count = sessions.end_other_sessions(request)
+    revoked_count = end_other_sessions(request)
     noun = "session" if revoked_count == 1 else "sessions"
     messages.info(request, f"Signed out of {revoked_count} other {noun}.")
     return redirect("people:profile")
@@ -87,7 +91,7 @@ def switch_organisation(request: Request) -> HttpResponse:
     for organisation in request.organisations:
         if str(organisation.pk) == selected_id:
             remember_organisation(request, organisation.pk)
-            sessions.rotate_session_key(request)
+            rotate_session_key(request)
     return redirect("incidents:home")
 
 

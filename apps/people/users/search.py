@@ -6,10 +6,8 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.web.search.query import SearchQuery
-from apps.web.search.registry import ResultKind, SearchResult, search_source
+from apps.accounts.permissions import Principal, may_in_any_scope
+from apps.web.search import ResultKind, SearchQuery, SearchResult, search_source
 
 
 @search_source(ResultKind.USER)

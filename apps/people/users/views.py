@@ -16,11 +16,11 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import PendingChange
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.people.sign_in.allauth_adapter import get_next_url

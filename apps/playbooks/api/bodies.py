@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from apps.core.exceptions import InvalidInputError
+from apps.playbooks import lifecycle
 from apps.playbooks.file_format import writer
 from apps.playbooks.file_format.parser import parse_json_text
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.web import rest_api
@@ -44,7 +44,7 @@ def read_body_as_yaml(request: Request) -> str:
         try:
             return writer.to_yaml(parse_json_text(body))
         except InvalidPlaybookError as parse_error:
-            raise revisions.build_parse_error(parse_error) from parse_error
+            raise lifecycle.build_parse_error(parse_error) from parse_error
     try:
         return body.decode("utf-8")
     except UnicodeDecodeError as error:

@@ -8,7 +8,7 @@ from ninja import Query, Router
 from pydantic import ConfigDict, Field
 
 from apps.core.exceptions import InvalidInputError
-from apps.playbooks import permissions
+from apps.playbooks import lifecycle, permissions
 from apps.playbooks.api.git_schemas import (
     ComparedPlaybookFile,
     PlaybookComparisonResponse,
@@ -23,7 +23,6 @@ from apps.playbooks.api.schemas import (
 from apps.playbooks.git import push, sources
 from apps.playbooks.git.comparison import compare_files, find_latest_revisions, get_playbooks
 from apps.playbooks.git.files import Checkout, PlaybookFile
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.lifecycle.publication import Justifications
 from apps.playbooks.models import Playbook
 from apps.web import rest_api
@@ -62,7 +61,7 @@ class PlaybookPush(PlaybookFileSet):
 
     publish: bool = False
     force: bool = False
-    comment: str = Field("", max_length=revisions.MAX_COMMENT_LENGTH)
+    comment: str = Field("", max_length=lifecycle.MAX_COMMENT_LENGTH)
     reason: str = ""
     reasons: dict[str, str] = Field(default_factory=dict)
     publish_drafts: list[str] = Field(

@@ -9,7 +9,7 @@ from django.urls import reverse
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.deployments.services.lookup import resolve_service
+from apps.deployments.services import resolve_service
 from apps.playbooks import permissions
 from apps.playbooks.definition.vocabulary import Recommendation, Symptom
 from apps.playbooks.library import get_decision_matrix

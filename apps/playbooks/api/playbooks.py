@@ -6,7 +6,7 @@ from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.playbooks import library, permissions
+from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.api.bodies import (
     OPENAPI_REQUEST_BODY,
     read_body_as_yaml,
@@ -20,7 +20,7 @@ from apps.playbooks.api.schemas import (
     SubmittedRevisionResponse,
 )
 from apps.playbooks.file_format import writer
-from apps.playbooks.lifecycle import review, revisions, upkeep
+from apps.playbooks.lifecycle import review, upkeep
 from apps.playbooks.lifecycle.publication import Justifications
 from apps.playbooks.linter.linter import build_report
 from apps.playbooks.lookups import get_revision_or_404
@@ -38,7 +38,7 @@ class PublicationRequest(rest_api.Body):
     `reasons` and no comment, every warning needs an entry.
     """
 
-    comment: str = Field(default="", max_length=revisions.MAX_COMMENT_LENGTH)
+    comment: str = Field(default="", max_length=lifecycle.MAX_COMMENT_LENGTH)
     edits: int | None = None
     reasons: dict[str, str] | None = None
 
@@ -73,7 +73,7 @@ def create_findings(request: Request) -> PlaybookFindingsResponse:
     """
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
-    _, definition = revisions.parse_content(read_body_as_yaml(request))
+    _, definition = lifecycle.parse_content(read_body_as_yaml(request))
     lint_report = build_report(definition, library.build_catalogue(request.organisation.pk))
     findings = [PlaybookFinding.model_validate(finding) for finding in lint_report.findings]
     return PlaybookFindingsResponse(findings=findings, publishable=not lint_report.errors)
@@ -122,7 +122,7 @@ def create_publication(
     rest_api.require_scope(request, rest_api.ADMIN)
     body = body or PublicationRequest()
     actor = rest_api.require_person(request)
-    revision = revisions.publish(
+    revision = lifecycle.publish(
         get_revision_or_404(request, slug, number),
         by=actor,
         comment=body.comment or f"Published via the API by {actor.name} with no comment.",

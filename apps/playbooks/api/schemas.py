@@ -11,7 +11,7 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.approvals.voters.voters import list_open_slots
+from apps.approvals.voters import list_open_slots
 from apps.playbooks import library
 from apps.playbooks.file_format import writer
 from apps.playbooks.git import sources

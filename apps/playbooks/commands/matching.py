@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from functools import cache
 from itertools import chain
 
-from apps.deployments.models.connection_roles import READ_ONLY_ROLES
+from apps.deployments.models import READ_ONLY_ROLES
 from apps.playbooks.commands.invocations import Invocation, Words
 from apps.providers.registry import list_providers
 from rollback_portal.sdk.command_lines import FIELD_RE, Argument, CommandLine, parse_template

@@ -1,0 +1,58 @@
+from apps.playbooks.definition.approval_rule import (
+    build_playbook_rule,
+    build_rule,
+    get_playbook_impacts,
+    get_step_impacts,
+    is_restore,
+)
+from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
+from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS, Condition
+from apps.playbooks.definition.drill_dates import add_drill_interval, can_run_in, get_next_drill_date
+from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS, estimate_step_seconds
+from apps.playbooks.definition.effects import (
+    DATA_ROLES,
+    RELEASING_ROLES,
+    EffectKind,
+    Operation,
+    StepTraits,
+    classify_steps,
+    may_revert_code,
+    predict_kinds,
+    predict_operations,
+    predict_step_operations,
+    refers_to_target,
+)
+from apps.playbooks.definition.guidance import ChecklistItem, Message, Targets, Trigger
+from apps.playbooks.definition.placeholders import (
+    PLACEHOLDER_LABELS,
+    MissingPlaceholderError,
+    escape_braces,
+    iter_names,
+    iter_nested_names,
+    substitute,
+)
+from apps.playbooks.definition.playbook import (
+    MESSAGE_ROLES,
+    SEVERITIES,
+    ActionStep,
+    Check,
+    CheckStep,
+    Definition,
+    GateStep,
+    HumanStep,
+    Input,
+    Stage,
+    Step,
+)
+from apps.playbooks.definition.vocabulary import (
+    CHECK_BY_SIGNAL,
+    Audience,
+    DataLoss,
+    InputKind,
+    OnFailure,
+    PlaybookKind,
+    Recommendation,
+    RollbackScope,
+    Symptom,
+    TriggerLevel,
+)

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from apps.approvals.rules.evaluation import SubjectPolicy
-from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms
-from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
+from apps.approvals.rules import DATA_LOSS, DESTRUCTIVE, RESTORE, ApprovalRequirement, EscalationTerms, SubjectPolicy
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, ActionStep, Approvals, Definition, HumanStep
 from rollback_portal.sdk.contract import Risk

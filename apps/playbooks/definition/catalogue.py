@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import TypeVar
 
-from apps.deployments.models.connection_roles import READ_ONLY_ROLES
+from apps.deployments.models import READ_ONLY_ROLES
 from apps.playbooks.definition.playbook import Definition
 from apps.providers.registry import list_providers
 from rollback_portal.sdk.aliases import get_standard_name

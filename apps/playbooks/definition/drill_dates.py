@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from datetime import date, datetime, timedelta
 
-from apps.approvals.rules.matching import is_production
+from apps.approvals.rules import is_production
 from apps.playbooks.definition.playbook import Definition
 
 FRIDAY = 4

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from django.db.models import TextChoices
 
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models import NOTIFICATION_ROLES
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step

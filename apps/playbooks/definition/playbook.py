@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, fields
 from functools import cached_property
 from typing import Any, TypeVar
 
-from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models import ROLES
 from apps.playbooks.definition.conditions import CONNECTED_PREFIX, Condition
 from apps.playbooks.definition.guidance import (
     UNRESTRICTED,

@@ -6,9 +6,7 @@ import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from apps.approvals.rules.precedence import satisfies
-from apps.approvals.rules.slots import ApprovalRequirement
-from apps.approvals.rules.vocabulary import SEVERITIES
+from apps.approvals.rules import SEVERITIES, ApprovalRequirement, satisfies
 from apps.playbooks.definition.approval_rule import build_rule
 from apps.playbooks.definition.conditions import Condition
 from apps.playbooks.definition.effects import predict_step_operations

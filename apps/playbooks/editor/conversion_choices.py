@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from apps.deployments.models.connection_roles import ROLES
+from apps.deployments.models import ROLES
 from apps.playbooks.commands.apply import apply_offer, remove_covered
 from apps.playbooks.commands.coverage import CoveredStep
 from apps.playbooks.commands.offers import Offer, find_offers

@@ -12,11 +12,10 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.edit_text import read_document, restore_comments
 from apps.playbooks.file_format.field_names import to_stored_path
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
@@ -25,7 +24,7 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 def read_base(playbook: Playbook, data: QueryDict | None) -> str:
     """Return the YAML that the submitting page was rendered from, by default the draft. Raises `ApplicationError`."""
     if data and data.get("base"):
-        return revisions.parse_content(str(data["base"])).content
+        return lifecycle.parse_content(str(data["base"])).content
     if data and ("digest" in data or not _is_current_version(playbook, data)):
         raise ApplicationError(
             "This page is out of date, so nothing was saved. Go back, copy your changes and reload the page.",
@@ -55,7 +54,7 @@ class DraftForm(MergingForm):
     def __init__(self, playbook: Playbook, data: QueryDict | None) -> None:
         self.playbook = playbook
         self.base_content = self.own_content = self.saved_content = read_base(playbook, data)
-        self.definition = revisions.parse_content(self.base_content).definition
+        self.definition = lifecycle.parse_content(self.base_content).definition
         super().__init__(data, initial={"base": self.base_content})
         if data is not None:
             self.set_base(self.base_content)
@@ -117,7 +116,7 @@ class DraftForm(MergingForm):
     def _apply_if_changed(self) -> str:
         """Ignore a mere change of notation, which would otherwise start a draft or withdraw its review."""
         content = self.apply()
-        is_same = revisions.parse_content(content).definition == self.definition
+        is_same = lifecycle.parse_content(content).definition == self.definition
         return self.base_content if is_same else restore_comments(content, self.base_content)
 
 
@@ -153,4 +152,4 @@ class YamlForm(DraftForm):
         return rows or super().error_rows
 
     def _apply_if_changed(self) -> str:
-        return revisions.parse_content(self.cleaned_data["content"]).content  # comments and layout count as changes
+        return lifecycle.parse_content(self.cleaned_data["content"]).content  # comments and layout count as changes

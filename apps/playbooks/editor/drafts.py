@@ -10,11 +10,11 @@ from apps.accounts.models import Organisation, Person
 from apps.core.editing.forms import EditConflictError
 from apps.core.editing.merge import Side
 from apps.core.exceptions import ApplicationError
-from apps.playbooks import library, permissions
+from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.editor import merging
 from apps.playbooks.editor.edit_text import set_fields
 from apps.playbooks.file_format.field_names import standardise_text
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Playbook, Revision
 
 STARTER_PLAYBOOK = """\
@@ -46,12 +46,12 @@ def save(playbook: Playbook, *, by: Person, base: str, content: str, choices: Ma
     permissions.may_edit(by, playbook).raise_if_denied()
     if draft := library.find_latest_draft(playbook):
         review.lock_open_requests(draft)
-    playbook = revisions.lock_playbook(playbook)
+    playbook = lifecycle.lock_playbook(playbook)
     draft = library.find_latest_draft(playbook)
     current = _get_content(playbook, draft)
     if current != base:
         revision = draft or playbook.published
-        local = revisions.parse_content(content).content
+        local = lifecycle.parse_content(content).content
         content, conflicts = merging.merge_yaml(
             base, local, current, revision.authors if revision else {}, choices or {}
         )
@@ -60,20 +60,20 @@ def save(playbook: Playbook, *, by: Person, base: str, content: str, choices: Ma
     if content == current:
         return current
     if draft:
-        return revisions.revise(draft, by=by, content=content, edits=draft.edits, is_autosave=True).content
-    if revisions.parse_content(content).definition.slug != playbook.slug:
-        raise revisions.build_slug_mismatch_error(playbook)
-    return revisions.create_draft(playbook.organisation, by=by, content=content).content
+        return lifecycle.revise(draft, by=by, content=content, edits=draft.edits, is_autosave=True).content
+    if lifecycle.parse_content(content).definition.slug != playbook.slug:
+        raise lifecycle.build_slug_mismatch_error(playbook)
+    return lifecycle.create_draft(playbook.organisation, by=by, content=content).content
 
 
 def create(organisation: Organisation, *, by: Person, content: str) -> Revision:
     """Save a new playbook as a draft. Raises `ApplicationError` if the slug is taken."""
-    definition = revisions.parse_content(content).definition
+    definition = lifecycle.parse_content(content).definition
     if library.exists(organisation.pk, definition.slug):
         raise ApplicationError(
             f"A playbook with the slug “{definition.slug}” already exists. Edit that playbook or use a different slug."
         )
-    return revisions.create_draft(organisation, by=by, content=content)
+    return lifecycle.create_draft(organisation, by=by, content=content)
 
 
 def _get_content(playbook: Playbook, draft: Revision | None) -> str:

@@ -10,12 +10,12 @@ from typing import Any, cast
 from django import forms
 
 from apps.core.parsing.form_fields import DurationField
-from apps.people.roles.widgets import RoleCheckboxes, RoleSelect
+from apps.people.roles import RoleCheckboxes, RoleSelect
 from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.editor.condition_field import ConditionsField
 from apps.playbooks.editor.field_specs import FieldSpec
-from apps.providers.views.forms import LinesField, NumberField
+from apps.providers.views import LinesField, NumberField
 
 Choices = list[tuple[str, str]]
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 
 from django import forms
 
+from apps.playbooks.lifecycle import MAX_COMMENT_LENGTH
 from apps.playbooks.lifecycle.publication import MAX_REASON_LENGTH, Justifications, StoredJustification
-from apps.playbooks.lifecycle.revisions import MAX_COMMENT_LENGTH
 from apps.playbooks.linter.findings import Finding
 from apps.playbooks.linter.linter import LintReport
 

@@ -9,8 +9,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, ROLES
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import NOTIFICATION_ROLES, ROLES, EnvironmentConnection
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import DATA_ROLES, EffectKind, StepTraits, classify_steps
 from apps.playbooks.definition.placeholders import PLACEHOLDER_TYPES

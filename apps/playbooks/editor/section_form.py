@@ -14,7 +14,7 @@ from django import forms
 from django.http import QueryDict
 from django.urls import reverse
 
-from apps.people.roles.widgets import RoleCheckboxes
+from apps.people.roles import RoleCheckboxes
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.draft_form import DraftForm

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from apps.approvals.permissions import get_role_names
-from apps.people.roles.staffing import find_unused_roles
+from apps.people.roles import find_unused_roles
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import FIELD_ALIASES, Definition, get_plain_fields

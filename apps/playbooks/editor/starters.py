@@ -10,13 +10,12 @@ from django.utils.text import slugify
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE_RESTORES
-from apps.approvals.rules.matching import PRODUCTION
-from apps.deployments.models.services import Environment, EnvironmentConnection, Service
-from apps.playbooks import library
+from apps.approvals.rules import PRODUCTION
+from apps.deployments.models import Environment, EnvironmentConnection, Service
+from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import DATA_ROLES, EffectKind
 from apps.playbooks.editor.new_steps import ROLLBACK_USE, build_call, build_new_step
-from apps.playbooks.lifecycle import revisions
 
 MAX_BASE_SLUG_LENGTH = 54  # leaves room for a numeric suffix
 INPUT = object()  # marks a parameter that the requester enters
@@ -165,7 +164,7 @@ def _list_restore_approvers(organisation_id: UUID) -> list[str]:
 def _find_unused_slug(organisation_id: UUID, name: str) -> str:
     slug = base = slugify(name)[:MAX_BASE_SLUG_LENGTH].strip("-_") or "playbook"  # a name may have no Latin letters
     suffix = 1
-    while slug in revisions.RESERVED_SLUGS or library.exists(organisation_id, slug):
+    while slug in lifecycle.RESERVED_SLUGS or library.exists(organisation_id, slug):
         suffix += 1
         slug = f"{base}-{suffix}"
     return slug

@@ -21,7 +21,7 @@ from apps.playbooks.editor.new_steps import get_example_parameters, list_connect
 from apps.playbooks.editor.section_form import APPROVAL_MODES, DynamicForm, LayoutNode
 from apps.playbooks.editor.step_actions import get_step, get_step_url
 from apps.playbooks.models import Playbook
-from apps.providers.views.forms import build_parameter_field
+from apps.providers.views import build_parameter_field
 from rollback_portal.sdk.aliases import match_name
 from rollback_portal.sdk.contract import Parameter
 

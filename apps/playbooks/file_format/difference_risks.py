@@ -8,7 +8,7 @@ from enum import Enum
 from functools import cached_property
 from typing import Any
 
-from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
+from apps.approvals.rules import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.playbooks.definition.approval_rule import get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import predict_step_operations

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from apps.approvals.rules.vocabulary import normalise_severity
+from apps.approvals.rules import normalise_severity
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, SEVERITIES, Approvals, EscalationLevel
 from apps.playbooks.file_format.fields import FieldReader, ParseContext
 from apps.playbooks.yaml_text.nodes import Node

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from apps.approvals.rules.vocabulary import normalise_severity
+from apps.approvals.rules import normalise_severity
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
 from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel

@@ -11,15 +11,14 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.exceptions import InvalidInputError
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.git import deletions, sources
 from apps.playbooks.git.authorship import ExternalDraft, find_external_draft
 from apps.playbooks.git.conflicts import Conflict, find_conflict, is_older_commit
 from apps.playbooks.git.files import Checkout, PlaybookFile
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.lifecycle.publication import get_previous_justifications
 from apps.playbooks.lifecycle.states import RevisionState
 from apps.playbooks.linter.findings import ERROR, Finding
@@ -139,7 +138,7 @@ def find_latest_revisions(playbooks: Iterable[Playbook]) -> dict[UUID, Revision]
 def _parse(file: PlaybookFile) -> Comparison:
     """Parse a file into a new `Comparison`, whose status is set later. Parse errors become its findings."""
     try:
-        content, definition = revisions.parse_content(file.content)
+        content, definition = lifecycle.parse_content(file.content)
     except InvalidInputError as error:
         problems = error.extra.get("problems")
         if not problems:  # not a parse error, but one invalid field, such as a reserved slug

@@ -10,12 +10,12 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.playbooks import events, permissions
+from apps.playbooks import events, lifecycle, permissions
 from apps.playbooks.git import deletions, sources
 from apps.playbooks.git.comparison import Comparison, FileStatus, compare_files, refresh
 from apps.playbooks.git.conflicts import ConflictCode
 from apps.playbooks.git.files import Checkout, PlaybookFile
-from apps.playbooks.lifecycle import publication, review, revisions
+from apps.playbooks.lifecycle import publication, review
 from apps.playbooks.lifecycle.publication import Justifications
 from apps.playbooks.lifecycle.states import RevisionState
 from apps.playbooks.linter.findings import WARNING, Finding
@@ -202,10 +202,10 @@ def _lock_playbooks(comparisons: Sequence[Comparison], deleted_slugs: Set[str], 
     definitions = {comparison.definition.slug: comparison.definition for comparison in ordered if comparison.definition}
     for slug in sorted({*definitions, *deleted_slugs}):
         if slug in definitions:
-            playbook = revisions.get_or_create_playbook(by.organisation, definitions[slug])
-            revisions.lock_playbook(playbook)
+            playbook = lifecycle.get_or_create_playbook(by.organisation, definitions[slug])
+            lifecycle.lock_playbook(playbook)
         elif deleted := Playbook.objects.filter(organisation_id=by.organisation_id, slug=slug).first():
-            revisions.lock_playbook(deleted)
+            lifecycle.lock_playbook(deleted)
 
 
 def _save(comparison: Comparison, playbook: Playbook, checkout: Checkout, by: Person) -> None:
@@ -252,10 +252,10 @@ def _save_draft(comparison: Comparison, playbook: Playbook, by: Person) -> Revis
     content = comparison.file.content
     if latest and latest.state == RevisionState.DRAFT:
         if _is_own_unedited_push(latest, last_push, by) and not comparison.conflict:
-            return revisions.revise(latest, by=by, content=content, edits=latest.edits)  # `edits` is an optimistic lock
+            return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)  # `edits` is an optimistic lock
         open_requests = review.lock_open_requests(latest)
         review.withdraw(open_requests, by=by, reason="a newer draft was pushed")
-    return revisions.create_draft(by.organisation, by=by, content=content)
+    return lifecycle.create_draft(by.organisation, by=by, content=content)
 
 
 def _is_own_unedited_push(draft: Revision, last_push: GitSource | None, person: Person) -> bool:
@@ -310,7 +310,7 @@ def _publish(comparison: Comparison, draft: Revision, checkout: Checkout, option
     commit = f" at {checkout.commit[: sources.SHORT_COMMIT_LENGTH]}" if checkout.commit else ""
     comment = options.comment or f"Pushed from {comparison.file.path}{commit}."
     try:
-        return revisions.publish(draft, by=by, comment=comment, justifications=justifications)
+        return lifecycle.publish(draft, by=by, comment=comment, justifications=justifications)
     except ApplicationError as error:
         message = f"{comparison.file.path}: {error.message} No file was saved."
         error_class = type(error)

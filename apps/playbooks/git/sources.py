@@ -10,8 +10,7 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.playbooks import events, permissions
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import events, lifecycle, permissions
 from apps.playbooks.models import GitSource, Playbook, Revision
 from apps.timeline.audit_log import record_event
 
@@ -87,7 +86,7 @@ def describe_source(source: GitSource) -> str:
 def unlink(playbook: Playbook, *, by: Person) -> Playbook:
     """Stop managing the playbook in Git. Its revisions are kept. Raises `ForbiddenError` or `ApplicationError`."""
     permissions.may_edit(by, playbook).raise_if_denied()
-    playbook = revisions.lock_playbook(playbook)
+    playbook = lifecycle.lock_playbook(playbook)
     if playbook.file_deleted_at:
         # Deleting its file in Git stopped it from starting automatically. Only a publisher may lift that block.
         permissions.may_publish(by, playbook).raise_if_denied()

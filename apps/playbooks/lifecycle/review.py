@@ -19,16 +19,27 @@ from apps.approvals.control_changes import store_change
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import get_role_names
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.satisfiability import list_approval_blockers
-from apps.approvals.rules.approvers import get_approvers, list_approver_roles
-from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
-from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
-from apps.approvals.rules.slots import ApprovalRequirement, join_names
+from apps.approvals.requests import (
+    Fact,
+    StaleRequestError,
+    hash_content,
+    list_approval_blockers,
+    request_approval,
+    void_request,
+)
+from apps.approvals.rules import (
+    ApprovalRequirement,
+    PolicyDecision,
+    SubjectPolicy,
+    enforce_removal_cooldown,
+    evaluate_policy,
+    get_approvers,
+    join_names,
+    list_approver_roles,
+)
 from apps.approvals.states import ApprovalState
-from apps.approvals.views.request_card import MAX_LISTED_ROLES, build_preview_card
-from apps.approvals.voters.slot_matching import require_other_approver
-from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.views import MAX_LISTED_ROLES, build_preview_card
+from apps.approvals.voters import get_eligible_holdings, list_open_slots, require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.playbooks.definition.weaker_approvals import find_weakening
 from apps.playbooks.library import get_definition
@@ -83,7 +94,7 @@ def request_review(revision: Revision, playbook: Playbook, *, by: Person | Syste
     require_other_approver(
         playbook.organisation_id, policy_decision.required_approvers, by=by, advice=SECOND_PERSON_ADVICE
     )
-    approval_request = lifecycle.request_approval(
+    approval_request = request_approval(
         organisation=playbook.organisation,
         kind=APPROVAL_KIND,
         title=f"Publish revision {revision.number} of {playbook.name}"[:300],  # the column's max_length
@@ -160,16 +171,16 @@ def find_reviewed_revision(approval_request: ApprovalRequest) -> Revision | None
     return revision if revision and is_unchanged(revision, approval_request) else None
 
 
-def list_facts(approval_request: ApprovalRequest) -> list[lifecycle.Fact]:
+def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the facts shown to approvers."""
     revision = find_reviewed_revision(approval_request)
     weakening = describe_weakening(revision, revision.playbook) if revision else ""
     facts = []
     if reason := revision.comment if revision else approval_request.rule_reason:  # `rule_reason` may be truncated
-        facts.append(lifecycle.Fact("Reason", reason))
+        facts.append(Fact("Reason", reason))
     if weakening:
         warning = f"This revision weakens the approval requirements: {weakening}."
-        facts.append(lifecycle.Fact("Approval requirements", warning))
+        facts.append(Fact("Approval requirements", warning))
     return facts
 
 
@@ -189,13 +200,13 @@ def get_approval_content(revision: Revision) -> dict[str, object]:
 
 def is_unchanged(revision: Revision, approval_request: ApprovalRequest) -> bool:
     """Return True if the revision is exactly what the approval request asks to approve."""
-    return lifecycle.hash_content(get_approval_content(revision)) == approval_request.content_hash
+    return hash_content(get_approval_content(revision)) == approval_request.content_hash
 
 
 def require_unchanged(revision: Revision, approval_request: ApprovalRequest) -> None:
     """Raise if the draft no longer matches the content hash of the approval request."""
     if not is_unchanged(revision, approval_request):
-        raise lifecycle.StaleRequestError(
+        raise StaleRequestError(
             "The draft changed after approval was requested. Nothing was published. Request approval again."
         )
 
@@ -270,4 +281,4 @@ def lock_open_requests(revision: Revision) -> list[ApprovalRequest]:
 def withdraw(approval_requests: list[ApprovalRequest], *, by: Person | System, reason: str) -> None:
     """Void approval requests whose draft was changed or discarded."""
     for approval_request in approval_requests:
-        lifecycle.void_request(approval_request, by=by, reason=reason)
+        void_request(approval_request, by=by, reason=reason)

@@ -6,9 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from apps.accounts.permission_codes import APPROVE, PERMISSION_LABELS
-from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, Situation
-from apps.approvals.rules.slots import expand_slots, join_names
-from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand_slots, join_names
+from apps.approvals.voters import find_unfillable_slots
 from apps.playbooks.definition.approval_rule import build_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import SEVERITIES, Approvals, ChecklistItem, Definition

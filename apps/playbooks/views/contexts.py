@@ -7,12 +7,10 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.approvers import list_approver_roles
-from apps.approvals.rules.evaluation import PolicyDecision
-from apps.approvals.rules.slots import format_approvers
+from apps.approvals.rules import PolicyDecision, format_approvers, list_approver_roles
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
 from apps.playbooks import library, permissions

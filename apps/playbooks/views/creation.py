@@ -18,7 +18,7 @@ from apps.playbooks.editor import drafts, starters
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.yaml_text.problems import Problem
 from apps.playbooks.yaml_text.writer import emit
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
 

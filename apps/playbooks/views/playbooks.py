@@ -9,10 +9,9 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.core.list_pages import search_queryset
-from apps.playbooks import library, permissions
+from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.git import sources
-from apps.playbooks.lifecycle import revisions as lifecycle
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts
 from apps.web.requests import Request

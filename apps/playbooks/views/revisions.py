@@ -10,12 +10,12 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.approvals.baseline.review import describe_effect_on
-from apps.approvals.views.approval_requests import build_decision_context, may_view_request
+from apps.approvals.views import build_decision_context, may_view_request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import ReasonForm
-from apps.playbooks import permissions
+from apps.playbooks import lifecycle, permissions
 from apps.playbooks.editor.forms import PublicationForm
-from apps.playbooks.lifecycle import publication, review, revisions, upkeep
+from apps.playbooks.lifecycle import publication, review, upkeep
 from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts, publishing
@@ -48,7 +48,7 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
     if not form.is_valid():
         return _render_revision(request, revision, form, status=422)
     try:
-        published = revisions.publish(
+        published = lifecycle.publish(
             revision,
             by=request.person,
             comment=form.cleaned_data["comment"],

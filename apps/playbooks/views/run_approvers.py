@@ -7,10 +7,15 @@ from collections.abc import Sequence
 from django.db.models import F
 
 from apps.accounts.models import Person
-from apps.approvals.rules.evaluation import PolicyDecision, evaluate_situations
-from apps.approvals.rules.matching import PRODUCTION, Situation, get_environment_scopes
-from apps.approvals.rules.vocabulary import START_KIND
-from apps.deployments.models.services import Environment
+from apps.approvals.rules import (
+    PRODUCTION,
+    START_KIND,
+    PolicyDecision,
+    Situation,
+    evaluate_situations,
+    get_environment_scopes,
+)
+from apps.deployments.models import Environment
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.library import get_definition

@@ -14,13 +14,13 @@ from apps.chat.models import LiveMessage
 from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import Watch
 from apps.health.models import ProbeRound
 from apps.notifications.models import Notification
 from apps.readiness import rechecks
 from apps.releases.verification.observations import restart_after_clock_jump
-from apps.rollbacks.models.runs import Rollback, RowCount, Worker
+from apps.rollbacks.models import Rollback, RowCount, Worker
 from apps.timeline.models import FailedEvent
 
 logger = logging.getLogger(__name__)

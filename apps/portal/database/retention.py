@@ -20,11 +20,11 @@ from apps.accounts.models import IdempotentResponse
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.images import RegistryImage
+from apps.deployments.models import RegistryImage
 from apps.detection import alert_storage
 from apps.health.models import VerificationSample
 from apps.providers.models import Delivery, Receipt, RejectedDelivery, RunnerJob
-from apps.rollbacks.models.runs import LogLine, RowCount
+from apps.rollbacks.models import LogLine, RowCount
 from apps.webhooks.models import WebhookDelivery
 
 DEPRECATED_RULE_NAMES = {

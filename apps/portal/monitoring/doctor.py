@@ -30,7 +30,8 @@ from apps.portal.monitoring import disk
 from apps.portal.monitoring.engine_status import EngineStatus, load_engine_status
 from apps.portal.monitoring.health import get_broker_status
 from apps.providers import registry
-from apps.providers.connections import credentials, key_rotation
+from apps.providers.connections import key_rotation
+from apps.providers.encryption import EncryptionKeysError, encrypt
 from apps.rollbacks.engine import known_keys, restore_guard, shared_settings, task_health
 from apps.rollbacks.engine.self_test import WorkerStatus
 from apps.rollbacks.engine.worker import get_live_workers
@@ -415,9 +416,9 @@ def _check_encryption_keys() -> Iterator[Finding]:
     except known_keys.KeyMismatchError as mismatch_error:
         yield Finding(ERROR, str(mismatch_error))
     try:
-        credentials.encrypt("", "doctor")  # a trial encryption detects a missing key even if no secret is stored yet
+        encrypt("", "doctor")  # a trial encryption detects a missing key even if no secret is stored yet
         key_usage = key_rotation.get_key_usage()
-    except credentials.EncryptionKeysError as missing_error:
+    except EncryptionKeysError as missing_error:
         yield Finding(ERROR, str(missing_error))
         return
     yield from _report_key_usage(key_usage)

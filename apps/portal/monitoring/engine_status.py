@@ -6,13 +6,13 @@ from dataclasses import dataclass
 
 from django.db import connection
 
-from apps.deployments.models.services import Freeze
+from apps.deployments.models import Freeze
 from apps.portal.http import server_errors
 from apps.portal.monitoring import disk
 from apps.rollbacks.engine import restore_guard
 from apps.rollbacks.engine.self_test import WorkerStatus, get_worker_status
 from apps.rollbacks.engine.worker import get_live_workers
-from apps.rollbacks.models.runs import Worker
+from apps.rollbacks.models import Worker
 
 # `transaction_read_only` is on for a standby, and for a primary that its provider has switched to read-only.
 DATABASE_STATE_SQL = (

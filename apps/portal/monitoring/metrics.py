@@ -23,14 +23,14 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
 from apps.checks.probe import IS_CONTINUOUS, get_due_probes
 from apps.checks.probe_interval import measure_intervals
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.portal.http import server_errors
 from apps.portal.monitoring import disk, gauges
@@ -43,7 +43,7 @@ from apps.readiness.current import get_readiness_by_environment
 from apps.readiness.results import ReadinessState
 from apps.rollbacks import group_events
 from apps.rollbacks.engine import task_health
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.audit import daily_check

@@ -13,7 +13,8 @@ from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import acknowledgements, lifecycle
+from apps.approvals.requests import acknowledgements
+from apps.approvals.requests.queries import list_awaiting_vote
 from apps.demo.access import has_controls
 from apps.demo.bar import build_bar
 from apps.portal.navigation.menu import build_navigation
@@ -67,7 +68,7 @@ def page_shell(request: Request) -> dict[str, object]:
 
 
 def _iter_pending_items(person: Person, request: Request) -> Iterator[PendingItem]:
-    for approval in lifecycle.list_awaiting_vote(person, include_own_assistant=True):
+    for approval in list_awaiting_vote(person, include_own_assistant=True):
         yield PendingItem(
             approval.decision_title, approval.url, approval.current_deadline, approval.expires_at, approval
         )

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, SEE, SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import get_permissions, may_in_any_scope
+from apps.accounts.permissions import Principal, get_permissions, may_in_any_scope
 from apps.core.base_path import with_base_path, without_base_path
 
 

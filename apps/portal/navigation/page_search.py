@@ -6,8 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Actor, Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Actor, Principal, may
 from apps.core.base_path import with_base_path, without_base_path
 from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services

@@ -9,9 +9,9 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.detection.received_alerts import get_visible_alerts
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare
 from apps.web.requests import Request
 

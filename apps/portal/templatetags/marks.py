@@ -7,8 +7,7 @@ from django.templatetags.static import static
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState, add_coverage
+from apps.deployments.models import Deployment, Environment, VerificationState, add_coverage
 from apps.portal.templatetags.formatting import initials, visible
 from apps.status_pages.status_labels import PARTS
 

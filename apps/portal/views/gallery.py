@@ -10,7 +10,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect, render
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.models import Environment, Service
 from apps.portal.templatetags.marks import MARKS
 
 STATUS_KINDS = ("health", "verification", "readiness", "step", "rollback")

@@ -9,10 +9,10 @@ from django.conf import settings
 from ninja import Field, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.incidents.duplicates import get_unmerged_or_404
 from apps.postmortems.similar_incidents.resolutions import RootCause, SimilarIncident, list_similar_incidents
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.web import rest_api
 from apps.web.requests import Request
 

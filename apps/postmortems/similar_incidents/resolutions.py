@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter, list_duplicates
-from apps.incidents.models.incidents import Incident
-from apps.incidents.models.search import DocumentKind
-from apps.incidents.search.matching import get_readable_documents
-from apps.incidents.search.similarity import find_similar_incidents
+from apps.incidents.models import DocumentKind, Incident
+from apps.incidents.search import find_similar_incidents, get_readable_documents
 from apps.postmortems.models import Postmortem
 from apps.postmortems.states import PostmortemState
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.models import Event

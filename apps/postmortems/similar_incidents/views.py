@@ -8,7 +8,7 @@ from django.http import HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views import get_internal_incident
 from apps.postmortems.similar_incidents.resolutions import list_similar_incidents
 from apps.web.requests import Request
 

@@ -1,0 +1,1 @@
+from apps.providers.api.runners import RunnerJobResponse

@@ -14,7 +14,7 @@ from django.utils import timezone
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.providers import permissions
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import lifecycle, summaries

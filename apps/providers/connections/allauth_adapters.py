@@ -17,8 +17,8 @@ from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 from django.contrib.auth.base_user import AbstractBaseUser
 
 from apps.accounts.models import User
-from apps.people.sign_in import single_sign_on
-from apps.providers.connections import credentials
+from apps.people.sign_in import SocialAccountAdapter, get_portal_host, get_sso_config
+from apps.providers.encryption import decrypt, encrypt
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
@@ -79,7 +79,7 @@ class RequestsSession:
         return self._send(method, full_url, request_headers, body)
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
-        secrets = (single_sign_on.get_sso_config().client_secret,)
+        secrets = (get_sso_config().client_secret,)
         request = http_client.Request(
             name="The identity provider",
             method=method,
@@ -95,7 +95,7 @@ class RequestsSession:
             raise OAuth2Error(str(error)) from error
 
 
-class SingleSignOnAdapter(single_sign_on.SocialAccountAdapter):
+class SingleSignOnAdapter(SocialAccountAdapter):
     """The portal's SSO adapter, using the shared HTTP client."""
 
     def get_requests_session(self) -> RequestsSession:
@@ -112,10 +112,10 @@ class SecondFactorAdapter(DefaultMFAAdapter):
 
     def encrypt(self, text: str) -> str:
         """Encrypt with the newest key in ENCRYPTION_KEYS."""
-        return credentials.encrypt(text, MFA_ENCRYPTION_CONTEXT)
+        return encrypt(text, MFA_ENCRYPTION_CONTEXT)
 
     def decrypt(self, encrypted_text: str) -> str:
-        return str(credentials.decrypt(encrypted_text, MFA_ENCRYPTION_CONTEXT))
+        return str(decrypt(encrypted_text, MFA_ENCRYPTION_CONTEXT))
 
     def generate_authenticator_name(self, user: AbstractBaseUser, type: Authenticator.Type) -> str:
         """Return the default name of a new passkey."""
@@ -130,4 +130,4 @@ class SecondFactorAdapter(DefaultMFAAdapter):
 
     def get_public_key_credential_rp_entity(self) -> dict[str, str]:
         """Bind passkeys to the host of BASE_URL, because the request's Host header is not trusted."""
-        return {"id": single_sign_on.get_portal_host(), "name": "Rollback Portal"}
+        return {"id": get_portal_host(), "name": "Rollback Portal"}

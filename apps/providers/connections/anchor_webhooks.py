@@ -5,8 +5,7 @@ from __future__ import annotations
 from urllib.parse import urlsplit
 
 from apps.core.periodic_tasks import periodic_task
-from apps.timeline.anchors import webhooks
-from apps.timeline.anchors.writer import TICK_SECONDS
+from apps.timeline.anchors import TICK_SECONDS, DeliveryError, deliver_pending_anchors
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
@@ -16,7 +15,7 @@ LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, truncate=True)
 @periodic_task("deliver anchor webhooks", interval_seconds=TICK_SECONDS)
 def deliver_anchors() -> int:
     """Send each webhook its pending anchors and return the number accepted."""
-    return webhooks.deliver_pending_anchors(_post_anchor)
+    return deliver_pending_anchors(_post_anchor)
 
 
 def _post_anchor(url: str, body: bytes) -> None:
@@ -31,6 +30,6 @@ def _post_anchor(url: str, body: bytes) -> None:
             http_client.Request(name, "POST", url, headers, body, secrets, display_path="anchor"), LIMITS
         )
     except ProviderError as error:
-        raise webhooks.DeliveryError(str(error)) from None
+        raise DeliveryError(str(error)) from None
     if not response.ok:
-        raise webhooks.DeliveryError(f"{name} returned HTTP {response.status}.")
+        raise DeliveryError(f"{name} returned HTTP {response.status}.")

@@ -13,17 +13,13 @@ from weakref import WeakValueDictionary
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.providers import events
 from apps.providers.connections import validate
 from apps.providers.connections.changes import track_change
-from apps.providers.connections.credentials import (
-    CredentialsWithheldError,
-    DecryptionError,
-    EncryptionKeysError,
-    load_config,
-)
+from apps.providers.connections.credentials import CredentialsWithheldError, load_config
 from apps.providers.connections.findings import StoredFindings, list_names, serialize_findings
+from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.providers.runners import access_check
 from apps.timeline.audit_log import SYSTEM, record_event

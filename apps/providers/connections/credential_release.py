@@ -22,7 +22,7 @@ from apps.accounts.dual_control import (
 )
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError
 from apps.providers import events, permissions
 from apps.providers.connections import destinations

@@ -13,45 +13,14 @@ from django.conf import settings
 from apps.providers.connections import destinations
 from apps.providers.connections.cloud_identity import add_identity
 from apps.providers.encryption import (
-    LOST_KEY,
-    NEWEST_KEY,
-    OLDER_KEY,
     DecryptionError,
     EncryptionKeysError,
     decrypt,
-    encrypt,
-    get_key_status,
-    list_key_fingerprints,
-    looks_encrypted,
-    rotate,
 )
 from apps.providers.models import Connection
 from apps.providers.registry import UnknownProviderError
 from apps.providers.runners.channel import DatabaseChannel
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
-
-__all__ = [
-    "LOST_KEY",
-    "NEWEST_KEY",
-    "OLDER_KEY",
-    "CredentialsWithheldError",
-    "DecryptionError",
-    "EncryptionKeysError",
-    "build_config",
-    "decrypt",
-    "derive_fingerprint_key",
-    "encrypt",
-    "get_encryption_context",
-    "get_key_status",
-    "get_withheld_reason",
-    "list_key_fingerprints",
-    "load_config",
-    "load_offline_config",
-    "looks_encrypted",
-    "read_credentials",
-    "read_credentials_or_empty",
-    "rotate",
-]
 
 
 class CredentialsWithheldError(DecryptionError, ProviderError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import permissions, registry
 from apps.providers.connections import validate, webhooks

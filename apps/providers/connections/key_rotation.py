@@ -17,7 +17,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import LOST_KEY, NEWEST_KEY, OLDER_KEY
+from apps.providers.encryption import LOST_KEY, NEWEST_KEY, OLDER_KEY, get_key_status, looks_encrypted, rotate
 from apps.providers.events import CREDENTIALS_REENCRYPTED, RUNNER_KEYS_REENCRYPTED
 from apps.providers.models import Connection, EncryptedRow, Runner
 from apps.providers.runners import jobs
@@ -50,12 +50,12 @@ def get_key_usage() -> KeyUsage:
     for connection in _get_encrypted_connections():
         ciphertext = connection.encrypted_credentials
         context = credentials.get_encryption_context(connection)
-        usage.add(credentials.get_key_status(ciphertext, context), _describe_connection(connection))
+        usage.add(get_key_status(ciphertext, context), _describe_connection(connection))
     for runner in _get_enrolled_runners():
-        key_status = credentials.get_key_status(runner.encrypted_signing_key, jobs.get_encryption_context(runner))
+        key_status = get_key_status(runner.encrypted_signing_key, jobs.get_encryption_context(runner))
         usage.add(key_status, f"runner “{runner.name}” in {runner.organisation.name}")
     for row in _iter_encrypted_rows():
-        key_status = credentials.get_key_status(row.ciphertext, row.encryption_context)
+        key_status = get_key_status(row.ciphertext, row.encryption_context)
         usage.add(key_status, f"{row._meta.verbose_name} “{row}” in {row.organisation.name}")
     for authenticator in ENCRYPTED_AUTHENTICATORS.select_related("user").order_by("pk"):
         key_status = _get_worst_key_status(_iter_tokens(authenticator.data))
@@ -73,9 +73,9 @@ def reencrypt_all() -> int:
         count += _reencrypt_connections(organisation)
         count += _reencrypt_runners(organisation)
     for row in _iter_encrypted_rows():
-        if credentials.get_key_status(row.ciphertext) == OLDER_KEY:
+        if get_key_status(row.ciphertext) == OLDER_KEY:
             unchanged_row = type(row)._default_manager.filter(pk=row.pk, ciphertext=row.ciphertext)
-            count += unchanged_row.update(ciphertext=credentials.rotate(row.ciphertext))
+            count += unchanged_row.update(ciphertext=rotate(row.ciphertext))
     for authenticator_id in ENCRYPTED_AUTHENTICATORS.order_by("pk").values_list("pk", flat=True):
         count += _reencrypt_authenticator(authenticator_id)
     return count
@@ -88,9 +88,9 @@ def _reencrypt_connections(organisation: Organisation) -> int:
     Does not bump `Connection.version`, so existing approvals stay valid.
     """
     rows = _get_encrypted_connections().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
-    outdated = [row for row in rows if credentials.get_key_status(row.encrypted_credentials) == OLDER_KEY]
+    outdated = [row for row in rows if get_key_status(row.encrypted_credentials) == OLDER_KEY]
     for connection in outdated:
-        connection.encrypted_credentials = credentials.rotate(connection.encrypted_credentials)
+        connection.encrypted_credentials = rotate(connection.encrypted_credentials)
         connection.save(update_fields=["encrypted_credentials"])
     if outdated:
         record_event(CREDENTIALS_REENCRYPTED, organisation, by=SYSTEM, count=len(outdated))
@@ -100,9 +100,9 @@ def _reencrypt_connections(organisation: Organisation) -> int:
 @transaction.atomic
 def _reencrypt_runners(organisation: Organisation) -> int:
     rows = _get_enrolled_runners().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
-    outdated = [row for row in rows if credentials.get_key_status(row.encrypted_signing_key) == OLDER_KEY]
+    outdated = [row for row in rows if get_key_status(row.encrypted_signing_key) == OLDER_KEY]
     for runner in outdated:
-        runner.encrypted_signing_key = credentials.rotate(runner.encrypted_signing_key)
+        runner.encrypted_signing_key = rotate(runner.encrypted_signing_key)
         runner.save(update_fields=["encrypted_signing_key"])
     if outdated:
         record_event(RUNNER_KEYS_REENCRYPTED, organisation, by=SYSTEM, count=len(outdated))
@@ -139,7 +139,7 @@ def _iter_tokens(value: Any) -> Iterator[str]:
         children = value.values() if isinstance(value, dict) else value
         for child in children:
             yield from _iter_tokens(child)
-    elif credentials.looks_encrypted(value):
+    elif looks_encrypted(value):
         yield value
 
 
@@ -148,11 +148,11 @@ def _rotate_tokens(value: Any) -> object:
         return {name: _rotate_tokens(child) for name, child in value.items()}
     if isinstance(value, list):
         return [_rotate_tokens(child) for child in value]
-    return credentials.rotate(value) if credentials.looks_encrypted(value) else value
+    return rotate(value) if looks_encrypted(value) else value
 
 
 def _get_worst_key_status(tokens: Iterable[str]) -> str:
-    statuses = {credentials.get_key_status(token) for token in tokens}
+    statuses = {get_key_status(token) for token in tokens}
     if LOST_KEY in statuses:
         return LOST_KEY
     return OLDER_KEY if OLDER_KEY in statuses else NEWEST_KEY

@@ -16,20 +16,19 @@ from django.utils import timezone
 
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.providers import events, permissions
 from apps.providers.connections import checking, credential_release, destinations, validate
 from apps.providers.connections.changes import select_uses, track_change
 from apps.providers.connections.config_files import import_config_file
 from apps.providers.connections.credentials import (
-    EncryptionKeysError,
     build_config,
-    encrypt,
     get_encryption_context,
     load_offline_config,
     read_credentials,
 )
+from apps.providers.encryption import EncryptionKeysError, encrypt
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import allowlist
 from apps.timeline.audit_log import record_event
@@ -49,7 +48,7 @@ def add_connection(
     runner: str | UUID | None = None,
     credentials_expire_on: date | None = None,
 ) -> Connection:
-    """Create a connection with encrypted credentials. `runner` is an ID. Does not call the provider; `run_connection_check` does.
+    """Create a connection with encrypted credentials. `runner` is an ID. Does not call the provider.
 
     Raises ForbiddenError, InvalidInputError (naming the field), or ApplicationError if the name is taken.
     """

@@ -12,7 +12,7 @@ from django.db import DatabaseError, connections
 from apps.core.database_errors import log_database_error
 from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.inbound_events import ShouldContinue, SupportsSocketEvents
 from rollback_portal.sdk.contract import ProviderError

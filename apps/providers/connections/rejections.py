@@ -9,7 +9,7 @@ from django.db import DatabaseError
 from django.db import connection as db_connection
 from django.db.models import QuerySet
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.database_errors import log_database_error
 from apps.core.ids import new_id
 from apps.providers import permissions

@@ -10,6 +10,7 @@ from apps.accounts.models import Person
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.connections.findings import list_names
+from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
 
@@ -25,7 +26,7 @@ def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
     access = credentials.build_config(connection, {})  # most providers name the account without credentials
     if provider.account_in_credentials:
         # Ignoring a decryption error is safe: without its credentials, the connection cannot act on any account.
-        with suppress(credentials.DecryptionError, credentials.EncryptionKeysError):
+        with suppress(DecryptionError, EncryptionKeysError):
             access = credentials.load_offline_config(connection)
     try:
         accounts = list(provider.accounts(access) or ())

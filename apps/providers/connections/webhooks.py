@@ -24,11 +24,12 @@ from django.db import transaction
 from django.dispatch import Signal
 from django.urls import reverse
 
-from apps.accounts.authentication import attempt_counter
+from apps.accounts.authentication import count_attempt
 from apps.core.discovery import discover
 from apps.core.ids import new_id
 from apps.providers import events, registry
 from apps.providers.connections import credentials, rejections
+from apps.providers.encryption import DecryptionError, EncryptionKeysError, decrypt, encrypt
 from apps.providers.models import Connection, Receipt, RejectionReason
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.web import rest_api
@@ -148,7 +149,7 @@ def _enforce_rate_limit(connection: Connection) -> None:
     window_number = int(now // WINDOW_SECONDS)
     key = f"deliveries:{connection.pk}:{window_number}"
     counter_lifetime = timedelta(seconds=2 * WINDOW_SECONDS)  # long enough to outlast the window
-    delivery_count = attempt_counter.count_attempt(key, counter_lifetime)
+    delivery_count = count_attempt(key, counter_lifetime)
     if delivery_count > MAX_DELIVERIES_PER_WINDOW:
         retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
         raise RateLimitError(
@@ -224,8 +225,8 @@ def _get_webhook_secret(connection: Connection | None, credential_name: str) -> 
         if connection:
             decrypted = credentials.read_credentials(connection)
         else:  # decrypt a decoy, so that an unknown connection takes as long as a real one
-            decrypted = credentials.decrypt(_get_decoy_token(), "decoy")
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+            decrypted = decrypt(_get_decoy_token(), "decoy")
+    except (DecryptionError, EncryptionKeysError) as error:
         logger.warning("Webhook verification failed: %s", error)
         decrypted = {}
     return decrypted.get(credential_name) or ""
@@ -234,7 +235,7 @@ def _get_webhook_secret(connection: Connection | None, credential_name: str) -> 
 @memoize
 def _get_decoy_token() -> str:
     """Encrypt a random secret, so that an unknown URL takes as long to reject as a bad signature."""
-    return credentials.encrypt({WEBHOOK_SECRET.name: secrets.token_hex(32)}, "decoy")
+    return encrypt({WEBHOOK_SECRET.name: secrets.token_hex(32)}, "decoy")
 
 
 def _process_delivery(

@@ -1,0 +1,21 @@
+from apps.providers.runners.access_check import (
+    ACCESS_CODE,
+    ACCESS_CODES,
+    OUTDATED_CODE,
+    RUNNER_WIDE_CODES,
+    is_runner_outdated,
+)
+from apps.providers.runners.allowlist import authorise_assignment
+from apps.providers.runners.channel import build_discovery_channel
+from apps.providers.runners.job_waiter import borrow_connection
+from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease
+from apps.providers.runners.outages import (
+    claim_outages,
+    get_reconnected_runners,
+    get_reportable_outages,
+    get_runners_in_use,
+    get_unnoticed_outages,
+    track_outages,
+)
+from apps.providers.runners.probe_route import PUBLIC_PORTS, ProbeRoute, build_probe_route, is_loopback
+from apps.providers.runners.summaries import JobSummary, get_visible_jobs

@@ -12,7 +12,7 @@ from uuid import UUID
 from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import InvalidInputError
 from apps.providers import events, runner_environments
 from apps.providers.models import Connection, Runner

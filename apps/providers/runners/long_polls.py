@@ -18,7 +18,7 @@ from django.http.response import HttpResponseBase
 
 from apps.core.database_errors import log_database_error
 from apps.providers.runners.wakeups import listener
-from apps.timeline.live.stream import build_unbuffered_response
+from apps.timeline.live import build_unbuffered_response
 
 logger = logging.getLogger(__name__)
 

@@ -13,9 +13,9 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to
 from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry
 from apps.providers.connections import (
@@ -62,7 +62,7 @@ def list_connections(request: Request) -> HttpResponse:
     warnings_by_connection = collect_remarks(request.organisation.pk)
     rows = []
     for connection in visible_connections(request).order_by("name"):
-        tile = tiles.ProviderTile(get_provider_or_404(connection))
+        tile = tiles.ProviderTile(get_connection_provider(connection))
         # Credentials are withheld from use if the connection's destination has changed since they were entered.
         withheld_reason = credentials.get_withheld_reason(connection)
         warnings = warnings_by_connection.get(connection.pk, [])
@@ -194,7 +194,7 @@ def build_detail_context(
         "connection": connection,
         "destination_differences": differences,
         "pending_releases": pending_credential_approvals,
-        "provider": get_provider_or_404(connection),
+        "provider": get_connection_provider(connection),
         "labelled_settings": _list_labelled_settings(connection),
         "uses": search_queryset(
             request, uses, search_fields=USAGE_SEARCH_FIELDS, singular="environment", plural="environments"
@@ -205,7 +205,7 @@ def build_detail_context(
         "rejections": recent_rejections[: rejections.MAX_RECENT_REJECTIONS],
         "app_manifest": app_manifests.build_manifest(connection),
         "form": form,
-        "check_forms": build_check_forms(get_provider_or_404(connection), submitted_form),
+        "check_forms": build_check_forms(get_connection_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
         "may_check": permissions.may_check(request.person, connection),  # test the connection itself
         "may_run_checks": permissions.may_ask(request.person, connection),  # query data through it
@@ -214,7 +214,7 @@ def build_detail_context(
 
 def _list_labelled_settings(connection: Connection) -> list[tuple[str, object]]:
     """Return the connection's settings as (form label, value) pairs."""
-    labels = {field.name: field.label for field in get_provider_or_404(connection).settings}
+    labels = {field.name: field.label for field in get_connection_provider(connection).settings}
     labelled_settings: list[tuple[str, object]] = []
     for name, value in connection.settings.items():
         display_value = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
@@ -227,7 +227,7 @@ def visible_connections(request: Request) -> QuerySet[Connection]:
     return Connection.objects.active_in(request.organisation).select_related("runner")
 
 
-def get_provider_or_404(connection: Connection) -> Provider:
+def get_connection_provider(connection: Connection) -> Provider:
     return registry.get_provider(connection.provider)
 
 

@@ -10,7 +10,7 @@ from django.http import HttpResponse
 from django.shortcuts import get_object_or_404, redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.models import Person
 from apps.providers import permissions
 from apps.providers.connections import field_mapping, lifecycle

@@ -15,8 +15,7 @@ from django.urls import Resolver404, resolve
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
-from apps.accounts.authentication import attempt_counter
-from apps.accounts.authentication.rate_limits import get_client_ip
+from apps.accounts.authentication import count_attempt, get_attempt_count, get_client_ip
 from apps.core.exceptions import ApplicationError
 from apps.providers.models import Runner
 from apps.providers.runners import exchange, lifecycle, long_polls, messages
@@ -55,13 +54,13 @@ def get_request_limit(request: HttpRequest) -> int | None:
 def enrol(request: HttpRequest) -> HttpResponseBase:
     """Exchange a single-use enrolment token for the runner's token and signing key."""
     counter_key = f"runner-enrolment:{get_client_ip(request)}"
-    if attempt_counter.get_attempt_count(counter_key) >= MAX_FAILED_ENROLMENTS:
+    if get_attempt_count(counter_key) >= MAX_FAILED_ENROLMENTS:
         raise RateLimitError("Too many failed enrolments. Retry in a minute.", retry_after=ENROLMENT_WINDOW.seconds)
     enrolment = parse_message(request, messages.Enrolment)
     try:
         runner, token, key = lifecycle.enrol(enrolment.token, hostname=enrolment.hostname, version=enrolment.version)
     except lifecycle.InvalidTokenError:
-        attempt_counter.count_attempt(counter_key, ENROLMENT_WINDOW)
+        count_attempt(counter_key, ENROLMENT_WINDOW)
         raise
     identity = {"id": str(runner.pk), "name": runner.name, "token": token, "signing_key": key.hex()}
     return JsonResponse(identity, status=201, headers={"Cache-Control": "no-store"})

@@ -14,7 +14,7 @@ from django.utils import timezone
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.core.list_pages import search_queryset
 from apps.providers import permissions, registry

@@ -14,22 +14,35 @@ from apps.accounts.models import Person, Token
 from apps.accounts.permission_codes import PROPOSE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.requests import satisfiability
-from apps.approvals.rules.approvers import get_participants, get_people_with_login
-from apps.approvals.rules.evaluation import PolicyDecision
-from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
-from apps.approvals.rules.slots import describe_requirement, expand_slots, join_names
-from apps.approvals.rules.vocabulary import SEVERITIES
-from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_eligible_holdings
-from apps.communications.approvals.reachability import find_unreachable_approvers
-from apps.incidents.models.incidents import Incident
+from apps.approvals.requests import (
+    find_blocked_requesters,
+    get_unsatisfiable_reason,
+    list_eligible_ids,
+    list_unreviewed_approvers,
+)
+from apps.approvals.rules import (
+    SEVERITIES,
+    PolicyDecision,
+    describe_requirement,
+    expand_slots,
+    explain_self_approval_cooldown,
+    get_participants,
+    get_people_with_login,
+    join_names,
+)
+from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings
+from apps.communications.approvals import find_unreachable_approvers
+from apps.incidents.models import Incident
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.rollbacks.advice import dry_run
-from apps.rollbacks.planning import approval_rules
-from apps.rollbacks.planning.applicable_steps import get_reverted_changes
-from apps.rollbacks.planning.plan_types import ApprovalTerms
+from apps.rollbacks.advice import build_unsaved_incident
+from apps.rollbacks.planning import (
+    ApprovalTerms,
+    build_unsaved_request,
+    get_reverted_changes,
+    predict_start_policy,
+    predict_step_policies,
+)
 from apps.web import rest_api
 
 MAX_LISTED_NAMES = 3
@@ -53,10 +66,10 @@ class Requirement:
         for slot_ids in self.eligible_ids:  # one list of people per required vote
             counted_ids = [person_id for person_id in slot_ids if voter_ids is None or person_id in voter_ids]
             eligible_ids.append(counted_ids)
-        return satisfiability.find_blocked_requesters(self.approval_request, eligible_ids, requester_ids)
+        return find_blocked_requesters(self.approval_request, eligible_ids, requester_ids)
 
     def explain_gap(self) -> str:
-        reason = satisfiability.get_unsatisfiable_reason(self.approval_request, self.slot_roles)
+        reason = get_unsatisfiable_reason(self.approval_request, self.slot_roles)
         reason = reason or "Everyone who can propose it is needed to approve it, and cannot approve their own proposal."
         return f"Step {self.position}: {reason}" if self.position else reason
 
@@ -99,7 +112,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 
 def _get_proposer_ids(context: CheckContext) -> set[UUID]:
     """Return who may propose a rollback here, by listing the eligible voters of an unsaved PROPOSE request."""
-    request = approval_rules.build_unsaved_request(context.environment, context.requester, PROPOSE)
+    request = build_unsaved_request(context.environment, context.requester, PROPOSE)
     return set(get_eligible_holdings(request, roles=()).values_list("person_id", flat=True))
 
 
@@ -116,7 +129,7 @@ def _predict_start_policy(context: CheckContext, incident: Incident) -> PolicyDe
     inputs = context.plan.inputs if context.plan else {}
     deployment_to_roll_back = context.environment.rollback_source(context.target)
     reverted = get_reverted_changes(deployment_to_roll_back, context.target)
-    return approval_rules.predict_start_policy(incident, context.definition, context.revision.number, inputs, reverted)
+    return predict_start_policy(incident, context.definition, context.revision.number, inputs, reverted)
 
 
 def _predict_by_severity(context: CheckContext, start_policy: PolicyDecision) -> dict[str, PolicyDecision]:
@@ -124,7 +137,7 @@ def _predict_by_severity(context: CheckContext, start_policy: PolicyDecision) ->
     policies = {context.incident.severity: start_policy}
     for severity in SEVERITIES:
         if severity not in policies:
-            incident = dry_run.build_unsaved_incident(
+            incident = build_unsaved_incident(
                 context.environment, by=context.requester, now=context.now, severity=severity
             )
             policies[severity] = _predict_start_policy(context, incident)
@@ -137,7 +150,7 @@ def _get_step_terms(context: CheckContext) -> dict[int, ApprovalTerms]:
         return {}
     if draft := context.plan.draft:
         return {spec["position"]: spec["approvals"] for spec in draft.steps if "approvals" in spec}
-    policies = approval_rules.predict_step_policies(context.incident, context.plan.definition)
+    policies = predict_step_policies(context.incident, context.plan.definition)
     return {position: policy.as_plan() for position, policy in policies.items()}
 
 
@@ -145,10 +158,10 @@ def _load_requirement(context: CheckContext, terms: ApprovalTerms, position: int
     """Look up who could approve the rollback step at `position`, or the rollback's start if `position` is None."""
     permission = terms["right"]  # legacy key for the permission that approvers need
     # The eligibility queries take an approval request, so build one without saving it.
-    request = approval_rules.build_unsaved_request(context.environment, context.requester, permission)
+    request = build_unsaved_request(context.environment, context.requester, permission)
     request.incident = context.incident
     slot_roles = expand_slots(terms)  # for each required vote, the roles that may cast it
-    eligible_ids = satisfiability.list_eligible_ids(request, slot_roles) if slot_roles else []
+    eligible_ids = list_eligible_ids(request, slot_roles) if slot_roles else []
     return Requirement(request, slot_roles, eligible_ids, position)
 
 
@@ -269,7 +282,7 @@ def _check_blocked_by_review(
     if is_start_affected and not _find_unmet([_load_reviewed_requirement(context, policy)], proposer_ids):
         return _build_review_result(context, state, f"{summary} The only cause is changes that await review.")
     for index in find_unfillable_slots(unmet.eligible_ids) or range(len(unmet.slot_roles)):
-        if names := satisfiability.list_unreviewed_approvers(unmet.approval_request, unmet.slot_roles[index]):
+        if names := list_unreviewed_approvers(unmet.approval_request, unmet.slot_roles[index]):
             people = join_names(names, "and", limit=MAX_LISTED_NAMES)
             return _build_review_result(
                 context, state, f"{summary} {people} cannot approve until their role is reviewed."

@@ -10,7 +10,7 @@ from django.urls import reverse
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.rollbacks.planning.backup_choices import BackupListing
+from apps.rollbacks.planning import BackupListing
 
 MAX_BACKUP_AGE = timedelta(hours=36)  # a daily backup was missed
 

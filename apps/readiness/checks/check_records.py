@@ -8,10 +8,9 @@ from enum import StrEnum
 
 from pydantic import TypeAdapter
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.readiness.stored_results import make_storable
-from apps.rollbacks.planning.formatting import as_sentence
-from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning import StepSpec, as_sentence
 from rollback_portal.sdk.contract import CheckResult, ErrorCategory
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 

@@ -6,18 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.definition import build_url
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, HumanStep, Step
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.playbooks.definition import ActionStep, CheckStep, HumanStep, Step, get_installed_catalogue
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import build_fingerprint
-from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.planning.plan_types import StepSpec
-from apps.rollbacks.planning.production_reach import list_changing_steps
-from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
-from apps.rollbacks.verification.provider_checks import is_provider_check
+from apps.rollbacks.planning import FOLLOW_UP_POSITION, PlannedStep, StepSpec, list_changing_steps, plan_step
+from apps.rollbacks.verification import is_provider_check
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 

@@ -6,17 +6,23 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import EnvironmentConnection
-from apps.playbooks.definition.playbook import ActionStep, CheckStep
+from apps.deployments.models import EnvironmentConnection
+from apps.playbooks.definition import ActionStep, CheckStep
 from apps.providers import registry
-from apps.providers.connections import checking, credentials
-from apps.providers.connections.findings import parse_findings
+from apps.providers.connections import (
+    CredentialsWithheldError,
+    DecryptionError,
+    EncryptionKeysError,
+    ensure_checked,
+    load_config,
+    parse_findings,
+)
 from apps.providers.models import Connection, RunnerState
 from apps.providers.runner_environments import is_allowed
-from apps.providers.runners import access_check
+from apps.providers.runners import ACCESS_CODES, OUTDATED_CODE, is_runner_outdated
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import ReadinessState, classify_failure
-from apps.rollbacks.planning.errors import StepRejectedError
+from apps.rollbacks.planning import StepRejectedError
 from rollback_portal.sdk.contract import ErrorCategory, Finding, Provider
 from rollback_portal.sdk.results import FIXABLE_CATEGORIES, INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
@@ -24,7 +30,7 @@ from rollback_portal.sdk.runners import JobKind
 MAX_PASSED_AGE = timedelta(hours=1)
 MAX_FAILED_AGE = timedelta(minutes=1)  # less than the delay after which a new problem is confirmed
 UNDECRYPTABLE_CODE, WITHHELD_CODE = "credentials-undecryptable", "credentials-withheld"
-NO_ACCESS_CODES = access_check.ACCESS_CODES | {UNDECRYPTABLE_CODE, WITHHELD_CODE}
+NO_ACCESS_CODES = ACCESS_CODES | {UNDECRYPTABLE_CODE, WITHHELD_CODE}
 # A check that ended with one of these is disproved by any successful read.
 DISPROVABLE_CATEGORIES = INCONCLUSIVE_CATEGORIES | {ErrorCategory.CREDENTIALS}
 
@@ -83,7 +89,7 @@ class ConnectionState:
     def _concerns_runner(self, error: Finding) -> bool:
         if error.code in (UNDECRYPTABLE_CODE, WITHHELD_CODE):
             return False
-        return self.has_runner_target or error.code in access_check.ACCESS_CODES
+        return self.has_runner_target or error.code in ACCESS_CODES
 
 
 def list_connection_states(context: CheckContext, *, only_with_runner: bool = False) -> list[ConnectionState]:
@@ -141,10 +147,10 @@ def _build_state(
     """
     provider = registry.get_provider(connection.provider)
     try:
-        config = credentials.load_config(connection)
-    except credentials.CredentialsWithheldError as error:
+        config = load_config(connection)
+    except CredentialsWithheldError as error:
         return ConnectionState(connection, provider, playbook_writes, [Finding("error", str(error), WITHHELD_CODE)])
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+    except (DecryptionError, EncryptionKeysError) as error:
         return ConnectionState(
             connection, provider, playbook_writes, [Finding("error", str(error), UNDECRYPTABLE_CODE)]
         )
@@ -152,7 +158,7 @@ def _build_state(
         return ConnectionState(connection, provider, playbook_writes)
 
     oldest_usable_time = _get_oldest_usable_time(context, connection, is_host)
-    connection = checking.ensure_checked(connection, since=oldest_usable_time)
+    connection = ensure_checked(connection, since=oldest_usable_time)
     findings = parse_findings(connection.findings)
     host_report = context.host_report if is_host else None
     if connection.checked_at is None:  # an edit has discarded the result
@@ -198,9 +204,9 @@ def _get_oldest_usable_time(context: CheckContext, connection: Connection, is_ho
 
 def _is_runner_upgraded(connection: Connection, findings: Sequence[Finding]) -> bool:
     """Return whether the findings report an outdated runner that is now up to date."""
-    if connection.runner is None or access_check.is_runner_outdated(connection.runner.inventory):
+    if connection.runner is None or is_runner_outdated(connection.runner.inventory):
         return False
-    return any(finding.code == access_check.OUTDATED_CODE for finding in findings)
+    return any(finding.code == OUTDATED_CODE for finding in findings)
 
 
 def _list_failed_ids(context: CheckContext) -> set[str]:

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, time
 
 from django.urls import reverse
 
-from apps.approvals.rules.slots import join_names
-from apps.providers.connections.findings import get_expiry
+from apps.approvals.rules import join_names
+from apps.providers.connections import get_expiry
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import get_credentials_cause
 from apps.readiness.checks.connection_states import (

@@ -12,16 +12,15 @@ from datetime import datetime
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, ROLES
-from apps.deployments.models.services import Environment
+from apps.approvals.rules import join_names
+from apps.deployments.models import NOTIFICATION_ROLES, ROLES, Environment
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import DrillState
-from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.playbooks.definition import ActionStep, Definition
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import load_plan
 from apps.rollbacks.states import APPLIED_STATES, RollbackState
 
 

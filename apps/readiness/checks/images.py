@@ -6,14 +6,12 @@ from collections.abc import Iterator
 
 from django.urls import reverse
 
-from apps.deployments.models.images import ImageReport, ImageState
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment, ImageReport, ImageState
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.releases.targets import candidates
-from apps.releases.targets.candidates import Target
+from apps.releases.targets import Target, list_targets
 from rollback_portal.sdk.shared import ecr
 
 RESTORE_INSTRUCTION = "Push the image again, and change the registry's retention policy to keep deployed images."
@@ -28,7 +26,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Check that the container images needed for a rollback are still in their registries."""
     if context.keeps_release or context.host_report is None:  # only a hosting provider lists the images
         return
-    targets = candidates.list_targets(context.environment, context.now)
+    targets = list_targets(context.environment, context.now)
     if target_without_image := _find_target_without_image(context, targets):
         yield _build_missing_result(context, target_without_image)
     if context.target:  # the release that a rollback would select now

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import AlertRule, Watch
-from apps.incidents.models.incidents import URGENT_SEVERITIES
+from apps.incidents.models import URGENT_SEVERITIES
 from apps.paging import recipients
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState

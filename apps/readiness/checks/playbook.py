@@ -12,28 +12,29 @@ from uuid import UUID
 
 from django.urls import reverse
 
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.exceptions import ApplicationError
-from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Freeze
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import OnFailure
+from apps.deployments.freezes import find_blocks_in_environment
+from apps.deployments.models import ROLES, Freeze
+from apps.playbooks.definition import Definition, OnFailure
 from apps.providers.models import Connection
 from apps.readiness.checks.backup import get_missing_backup_cause
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.links import get_dry_run_url
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, build_fingerprint, classify_failure
-from apps.rollbacks.advice.plan_preview import FailedRead, PlanPreview
-from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.planning.available_playbooks import list_with_missing_roles
-from apps.rollbacks.planning.effects import switches_release
-from apps.rollbacks.planning.errors import StepRejectedError
-from apps.rollbacks.planning.plan_types import StepSpec
-from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal
-from apps.rollbacks.planning.provider_state import is_access_failure
-from apps.rollbacks.verification.provider_checks import is_provider_check
+from apps.rollbacks.advice import FailedRead, PlanPreview
+from apps.rollbacks.planning import (
+    PlannedStep,
+    StepRejectedError,
+    StepSpec,
+    is_access_failure,
+    list_preconditions,
+    list_with_missing_roles,
+    may_refuse_proposal,
+    switches_release,
+)
+from apps.rollbacks.verification import is_provider_check
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 

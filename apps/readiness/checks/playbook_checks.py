@@ -12,18 +12,16 @@ from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from apps.deployments import events as deployment_events
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Environment, VerificationState
 from apps.health.status import get_health
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.readiness.checks.check_records import RECORDS_ADAPTER, CheckOutcome, CheckRecord, build_record
 from apps.readiness.checks.check_selection import LiveCheck, select_checks
 from apps.readiness.context import CheckContext
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, classify_failure
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.planning.preconditions import run_checks
-from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import ReadPolicy, run_checks
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.isolation.row_security import release_connection
 from apps.timeline.models import Event

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 
 from django.urls import reverse
 
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.services import find_probe_route
 from apps.deployments.validation import clean_public_url
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runner_environments import get_denial
-from apps.providers.runners import access_check
+from apps.providers.runners import ACCESS_CODE, ACCESS_CODES, RUNNER_WIDE_CODES, is_runner_outdated
 from apps.readiness.checks.connection_problems import get_credentials_cause, get_runner_cause
 from apps.readiness.checks.connection_states import ConnectionState, list_connection_states
 from apps.readiness.context import CheckContext
@@ -63,7 +63,7 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         result = _build_error_result(state, runner, error)
         _attribute_failures(context, state, result.cause)
         return result
-    if access_check.is_runner_outdated(runner.inventory):
+    if is_runner_outdated(runner.inventory):
         message = f"The runner “{runner}” is online, but its version cannot test its access."
         fix = Fix(UPGRADE_INSTRUCTION, runner_url)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, f"runner_outdated:{runner.pk}", fix)
@@ -102,14 +102,14 @@ def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) 
     """Describe a runner's error and its fix."""
     connection = state.connection
     # `cause` deduplicates notifications, so an error that affects all of a runner's connections is reported once.
-    is_runner_wide = error.code in access_check.RUNNER_WIDE_CODES
+    is_runner_wide = error.code in RUNNER_WIDE_CODES
     cause = f"runner_access:{runner.pk}:{error.code}" if is_runner_wide else f"runner_access:{connection.pk}"
     url = reverse("providers:connection", args=[connection.pk])
     if error.category in INCONCLUSIVE_CATEGORIES:
         message = f"The runner “{runner}” gave no usable response for “{connection.name}”."
         fix = Fix("Check the runner's log and its server's load, then check again.", url)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, cause, fix)
-    if error.code in access_check.ACCESS_CODES:  # other errors are not quoted, as they may contain server output
+    if error.code in ACCESS_CODES:  # other errors are not quoted, as they may contain server output
         message = f"The runner “{runner}” failed its access test. {error.message}"
         fix = Fix("Fix this on the runner's server, then check again.", url)
     else:
@@ -132,4 +132,4 @@ def _describe_passed(states: list[ConnectionState]) -> str:
 
 
 def _has_access_test(state: ConnectionState) -> bool:
-    return any(finding.code == access_check.ACCESS_CODE for finding in state.findings)
+    return any(finding.code == ACCESS_CODE for finding in state.findings)

@@ -14,12 +14,11 @@ from django.urls import reverse
 from apps.databases.evidence import Gap
 from apps.databases.exemptions import is_recorded_without_database
 from apps.databases.reading import read_now
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.rollbacks.planning.schema_changes import describe_read_time
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
+from apps.rollbacks.planning import SchemaVerdict, assess_live_release, assess_target, describe_read_time
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."

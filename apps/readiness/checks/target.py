@@ -13,11 +13,9 @@ from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.context import CheckContext
 from apps.readiness.links import get_dry_run_url
 from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
-from apps.releases.targets import candidates
-from apps.releases.targets.candidates import Target
-from apps.releases.targets.staleness import count_releases_behind
-from apps.releases.tracking.host import get_hosting_connection
-from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW
+from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
+from apps.releases.tracking import get_hosting_connection
+from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
 MAX_PREVIOUS_RELEASE_AGE = timedelta(days=90)
@@ -28,7 +26,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     """Yield the target's problems, or one ready result. A playbook that keeps the live release needs no target."""
     if context.keeps_release:
         return
-    targets = candidates.list_targets(context.environment, context.now)
+    targets = list_targets(context.environment, context.now)
     target = next((candidate for candidate in targets if candidate.deployment == context.target), None)
     if target is None:
         yield _build_missing_result(context, targets)
@@ -59,7 +57,7 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
     else:
         instruction = "Mark an earlier release that is still available as known good, or deploy another release."
         fix = Fix(instruction, context.service_url)
-    message = candidates.explain_no_target(targets)
+    message = explain_no_target(targets)
     return CheckResult(CheckName.TARGET, ReadinessState.NOT_READY, message, f"no_target:{environment.pk}", fix)
 
 
@@ -90,7 +88,7 @@ def _check_availability(context: CheckContext, target: Target) -> CheckResult | 
         url = get_dry_run_url(context.environment, context.revision) if context.revision else context.service_url
         cause = f"target_not_downloaded:{context.environment.pk}"
         return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, Fix(instruction, url))
-    is_available, reason = candidates.check_availability(target.deployment, host_report)
+    is_available, reason = check_availability(target.deployment, host_report)
     if is_available is None:  # the host's report neither confirms nor rules it out
         message = f"Could not check whether {version} is still available. {reason}"
         return _build_problem(context, ReadinessState.UNKNOWN, "target_stale", message, NEWER_TARGET_INSTRUCTION)

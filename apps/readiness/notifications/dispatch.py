@@ -17,14 +17,14 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Coalesce, Now
 
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.scopes import get_scope
+from apps.accounts.permissions import get_scope
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.clock import database_now, is_recent
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people

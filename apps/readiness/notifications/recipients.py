@@ -7,16 +7,15 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, get_scope
 from apps.chat.live_messages import is_internal_chat
-from apps.communications.releases.failed_verifications import list_authors
+from apps.communications.releases import list_authors
 from apps.communications.runner_outages import list_administrators
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.notifications.scoped_channels import CHAT_ROLE
-from apps.people.on_call import schedule
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
-from apps.providers.runners.outages import get_runners_in_use
+from apps.providers.runners import get_runners_in_use
 from apps.readiness.checks.connection_problems import get_runner_cause
 from apps.readiness.notifications.models import Problem
 from apps.readiness.results import CheckName
@@ -30,7 +29,7 @@ class Audience:
     def __init__(self, organisation_id: UUID) -> None:
         self.organisation_id = organisation_id
         self.administrators = list_administrators(organisation_id)
-        self.on_call = [duty.person for duty in schedule.list_on_call(organisation_id)]
+        self.on_call = [duty.person for duty in list_on_call(organisation_id)]
 
         runners = get_runners_in_use().filter(organisation_id=organisation_id)
         # The root-cause IDs ("runner:<id>") that a readiness problem has if it is due to a runner being offline.

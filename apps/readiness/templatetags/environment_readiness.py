@@ -5,8 +5,8 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import get_internal_visibility
+from apps.deployments.models import Environment
 from apps.readiness import current
 
 register = template.Library()

@@ -11,12 +11,12 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import get_internal_visibility
+from apps.deployments.models import Environment
 from apps.readiness import current, gate_overrides, permissions
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckResult, ReadinessState
-from apps.releases.views.service_page import EnvironmentPanel
+from apps.releases.views import EnvironmentPanel
 
 T = TypeVar("T")
 

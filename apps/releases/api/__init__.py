@@ -1,0 +1,1 @@
+from apps.releases.api.deployments import DeploymentListing, get_deployment, list_deployments

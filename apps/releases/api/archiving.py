@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ninja import Router
 
-from apps.deployments.models.services import Environment, Service
-from apps.deployments.services import archiving
+from apps.deployments import services
+from apps.deployments.models import Environment, Service
 from apps.releases.api.schemas import (
     EnvironmentResponse,
     ServiceResponse,
@@ -22,7 +22,7 @@ ENVIRONMENT_PATH = "/services/{slug}/environments/{name}"
 @rest_api.idempotent
 def archive_service(request: Request, slug: str) -> ServiceResponse:
     """Requires the `admin` scope. Also archives its environments. Returns 409 while an incident or run is open."""
-    archiving.archive_service(_get_service(request, slug), by=rest_api.get_actor(request))
+    services.archive_service(_get_service(request, slug), by=rest_api.get_actor(request))
     return get_service(request, slug)
 
 
@@ -30,7 +30,7 @@ def archive_service(request: Request, slug: str) -> ServiceResponse:
 @rest_api.idempotent
 def restore_service(request: Request, slug: str) -> ServiceResponse:
     """Requires the `admin` scope. Also restores the environments that were archived with it."""
-    archiving.restore_service(_get_service(request, slug), by=rest_api.get_actor(request))
+    services.restore_service(_get_service(request, slug), by=rest_api.get_actor(request))
     return get_service(request, slug)
 
 
@@ -39,7 +39,7 @@ def restore_service(request: Request, slug: str) -> ServiceResponse:
 def archive_environment(request: Request, slug: str, name: str) -> EnvironmentResponse:
     """Requires the `admin` scope. Returns 409 while an incident or run is open."""
     environment = _get_environment(request, slug, name)
-    archiving.archive_environment(environment, by=rest_api.get_actor(request))
+    services.archive_environment(environment, by=rest_api.get_actor(request))
     return _reload_environment(request, slug, environment)
 
 
@@ -48,7 +48,7 @@ def archive_environment(request: Request, slug: str, name: str) -> EnvironmentRe
 def restore_environment(request: Request, slug: str, name: str) -> EnvironmentResponse:
     """Requires the `admin` scope. Returns 409 while its service is archived."""
     environment = _get_environment(request, slug, name)
-    archiving.restore_environment(environment, by=rest_api.get_actor(request))
+    services.restore_environment(environment, by=rest_api.get_actor(request))
     return _reload_environment(request, slug, environment)
 
 

@@ -7,18 +7,25 @@ from typing import Annotated, Any, Literal, TypeVar
 from ninja import Query, Router, Status
 from pydantic import ConfigDict, Field
 
-from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
+from apps.accounts.permissions import filter_by_visibility, get_visibility
+from apps.approvals.rules import ENVIRONMENT_KINDS
 from apps.deployments import permissions
-from apps.deployments.api.freezes import router as freeze_router
-from apps.deployments.api.monitoring import MonitoringSettingsChange
-from apps.deployments.api.reservations import router as reservation_router
-from apps.deployments.api.separation import router as separation_router
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.deployments.models.verification import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES
-from apps.deployments.services import lifecycle
-from apps.deployments.services.lookup import resolve_deployment_id, resolve_environment, resolve_scope, resolve_service
-from apps.deployments.services.runner_assignments import list_assigned_runners
+from apps.deployments import services as deployment_services
+from apps.deployments.api import MonitoringSettingsChange, freeze_router, reservation_router, separation_router
+from apps.deployments.models import (
+    DEFAULT_VERIFICATION_MINUTES,
+    MAX_VERIFICATION_MINUTES,
+    Deployment,
+    Environment,
+    Service,
+)
+from apps.deployments.services import (
+    list_assigned_runners,
+    resolve_deployment_id,
+    resolve_environment,
+    resolve_scope,
+    resolve_service,
+)
 from apps.providers.models import Connection
 from apps.releases.api.archiving import router as archive_router
 from apps.releases.api.lookup import prefetch_service_details
@@ -39,7 +46,7 @@ from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.tracking.registration import poll_and_register
 from apps.releases.views.service_page import get_traffic_split
 from apps.web import rest_api
-from apps.web.bulk_import import api as import_api
+from apps.web.bulk_import import OPENAPI_REQUEST_BODY, DatedImportOptions, ImportResponse, handle_import
 from apps.web.requests import Request
 
 EnvironmentResponseT = TypeVar("EnvironmentResponseT", bound=EnvironmentResponse)
@@ -182,7 +189,7 @@ def create_service(request: Request, body: NewService) -> Status[ServiceResponse
     """Requires the `admin` scope and permission to manage services."""
     rest_api.require_scope(request, rest_api.ADMIN)
     actor = rest_api.get_actor(request)
-    service = lifecycle.create_service(request.organisation, by=actor, **body.model_dump())
+    service = deployment_services.create_service(request.organisation, by=actor, **body.model_dump())
     return Status(201, ServiceResponse.from_model(_reload_service(service)))
 
 
@@ -194,7 +201,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
     """Requires the `admin` scope. Active freezes of a wider scope apply to the new environment immediately."""
     rest_api.require_scope(request, rest_api.ADMIN)
     service = rest_api.get_or_404(Service, request, slug__or_former=slug)
-    environment = lifecycle.create_environment(
+    environment = deployment_services.create_environment(
         service,
         by=rest_api.get_actor(request),
         name=body.name,
@@ -227,7 +234,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
     prerequisite = _resolve_source(request, environment.service, body.requires_verification_in)
     # Null removes the environment in which releases must be verified first; omitting the field keeps it.
     changes_prerequisite = "requires_verification_in" in body.model_fields_set
-    environment = lifecycle.change_environment(
+    environment = deployment_services.change_environment(
         environment,
         by=rest_api.get_actor(request),
         name=body.name,
@@ -289,7 +296,7 @@ def create_deployment(request: Request, body: NewDeployment) -> Status[Deploymen
     return Status(201, DeploymentResponse.from_model(deployment, request.actor))
 
 
-class DeploymentImportOptions(import_api.DatedImportOptions):
+class DeploymentImportOptions(DatedImportOptions):
     """Options that apply to the whole import."""
 
     service: str | None = Field(None, description="Default service for rows that do not specify one")
@@ -298,14 +305,14 @@ class DeploymentImportOptions(import_api.DatedImportOptions):
 
 @router.post(
     "/deployments/import",
-    response=import_api.ImportResponse,
-    openapi_extra=import_api.OPENAPI_REQUEST_BODY,
+    response=ImportResponse,
+    openapi_extra=OPENAPI_REQUEST_BODY,
     summary="Import deployments",
 )
-def import_deployments(request: Request, query: Query[DeploymentImportOptions]) -> import_api.ImportResponse:
+def import_deployments(request: Request, query: Query[DeploymentImportOptions]) -> ImportResponse:
     """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
     environment = resolve_scope(request, query.service, query.environment).environment
-    return import_api.handle_import(
+    return handle_import(
         request, DEPLOYMENT_IMPORT, query, scope=rest_api.WRITE, environment=environment.pk if environment else None
     )
 

@@ -6,8 +6,8 @@ from django.contrib.postgres.expressions import ArraySubquery
 from django.db.models import F, OuterRef, Prefetch, Q, QuerySet
 from django.db.models.functions import JSONObject
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.models.services import (
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.models import (
     Dependency,
     Environment,
     EnvironmentConnection,

@@ -9,10 +9,10 @@ from uuid import UUID
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import get_visibility
 from apps.deployments import permissions
-from apps.deployments.api.lookup import get_service_url
-from apps.deployments.models.services import Service
+from apps.deployments.api import get_service_url
+from apps.deployments.models import Service
 from apps.releases.api.schemas import LiveRelease, RolledBackElsewhere
 from apps.releases.matrix import CellState, MatrixCell, MatrixColumn, MatrixRow, build_matrix
 from apps.web import rest_api

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
-from apps.deployments.api.lookup import get_environment_or_404
+from apps.deployments.api import get_environment_or_404
 from apps.releases.gate import redeployment
 from apps.web import rest_api
 from apps.web.requests import Request

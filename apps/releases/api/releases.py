@@ -11,11 +11,11 @@ from django.db.models import Prefetch, QuerySet, prefetch_related_objects
 from ninja import Query, Router
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import filter_by_visibility
+from apps.accounts.permissions import filter_by_visibility
 from apps.core.exceptions import NotFoundError
 from apps.deployments import permissions
-from apps.deployments.api.lookup import get_service_url
-from apps.deployments.models.services import Deployment, Release, Service
+from apps.deployments.api import get_service_url
+from apps.deployments.models import Deployment, Release, Service
 from apps.releases.api.verification import router as verification_router
 from apps.releases.identity import resolving
 from apps.releases.verdicts import ROLLED_BACK, Verdict, VerdictKind, get_release_verdicts

@@ -10,13 +10,9 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field, JsonValue
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.scopes import Scope, get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility
-from apps.deployments.api.lookup import get_service_url
-from apps.deployments.api.monitoring import MonitoringSettings
-from apps.deployments.models.services import Dependency, Deployment, Environment, Service
-from apps.deployments.models.verification import VerificationState
+from apps.accounts.permissions import FULL_VISIBILITY, Principal, Scope, Visibility, get_internal_visibility, get_scope
+from apps.deployments.api import MonitoringSettings, get_service_url
+from apps.deployments.models import Dependency, Deployment, Environment, Service, VerificationState
 from apps.releases.still_running import RollbackOrigin, get_rollback_origin
 from apps.releases.targets.availability import get_stored_availability
 from apps.releases.targets.eligibility import TargetStatus, get_eligibility

@@ -7,10 +7,9 @@ from typing import Annotated
 from ninja import Router
 from pydantic import Field
 
-from apps.accounts.permissions.visibility import get_visibility
-from apps.deployments import permissions
-from apps.deployments.models.services import Service
-from apps.deployments.services import description as service_description
+from apps.accounts.permissions import get_visibility
+from apps.deployments import permissions, services
+from apps.deployments.models import Service
 from apps.releases.api.lookup import prefetch_service_details
 from apps.releases.api.matrix import router as matrix_router
 from apps.releases.api.schemas import (
@@ -64,18 +63,16 @@ def change_service(request: Request, slug: str, body: ServiceChange) -> ServiceR
     if body.dependencies is not None:
         dependency_specs = [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
     fields = body.model_dump(exclude={"components", "dependencies"})
-    service_description.change_service(
+    services.change_service(
         service, by=rest_api.get_actor(request), components=body.components, dependencies=dependency_specs, **fields
     )
     return get_service(request, slug)
 
 
-def _build_dependency_spec(request: Request, dependency: NewDependency) -> service_description.DependencySpec:
+def _build_dependency_spec(request: Request, dependency: NewDependency) -> services.DependencySpec:
     internal_service = (
         rest_api.resolve_reference(Service, request, "dependencies.service", slug__or_former=dependency.service)
         if dependency.service
         else None
     )
-    return service_description.DependencySpec(
-        dependency.purpose, dependency.name, internal_service, dependency.status_url
-    )
+    return services.DependencySpec(dependency.purpose, dependency.name, internal_service, dependency.status_url)

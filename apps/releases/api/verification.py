@@ -9,9 +9,8 @@ from pydantic import Field
 
 from apps.core.exceptions import NotFoundError
 from apps.deployments import permissions, validation
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.lookup import resolve_deployment_id, resolve_environment, resolve_service
+from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.deployments.services import resolve_deployment_id, resolve_environment, resolve_service
 from apps.releases.api.schemas import (
     DeploymentResponse,
 )

@@ -7,9 +7,8 @@ from enum import StrEnum
 
 from django.db.models import Q
 
-from apps.accounts.permissions.scopes import Scope
-from apps.accounts.permissions.visibility import Visibility
-from apps.deployments.models.services import Deployment, Environment, Release
+from apps.accounts.permissions import Scope, Visibility
+from apps.deployments.models import Deployment, Environment, Release
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName
 from apps.releases.identity.release_identity import ReleaseIdentity

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from django.db.models import QuerySet
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.identity.names import ReleaseName, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 from apps.releases.identity.resolving import Resolution, has_several_commits, resolve

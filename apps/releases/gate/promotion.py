@@ -12,11 +12,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility, get_scope
 from apps.deployments import events
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.releases.gate import lookup
 from apps.releases.gate.identification import is_visible
 from apps.releases.identity.release_identity import ReleaseIdentity

@@ -16,20 +16,17 @@ from django.utils.text import capfirst
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.checks import list_roles_with_permission
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility, list_roles_with_permission
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
+from apps.approvals.requests import Fact, request_approval
+from apps.approvals.rules import PolicyDecision, SubjectPolicy, evaluate_policy
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.slot_matching import require_other_approver
+from apps.approvals.voters import require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.services import Environment, Pin
-from apps.deployments.services.archive_guard import require_active
-from apps.deployments.services.event_names import get_environment_names
+from apps.deployments.models import Environment, Pin
+from apps.deployments.services import get_environment_names, require_active
 from apps.releases.gate import lookup
 from apps.releases.identity import resolving
 from apps.releases.identity.names import parse_name
@@ -68,7 +65,7 @@ def request_redeployment(
     )
 
     content["pin"] = str(pin.pk)
-    approval_request = approval_requests.request_approval(
+    approval_request = request_approval(
         organisation=by.organisation,
         kind=APPROVAL_KIND,
         title=f"Redeploy {content['version']} to {environment} after the rollback",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH, strip_v_prefix
+from apps.deployments.models import SHORT_COMMIT_LENGTH, strip_v_prefix
 
 COMMIT_HASH_RE = re.compile(rf"[0-9a-fA-F]{{{SHORT_COMMIT_LENGTH},64}}")
 VERSION_NUMBER_RE = re.compile(r"(?:[vV]\d|\d+\.\d)[\w.+-]*", re.ASCII)

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
+from apps.deployments.models import SHORT_COMMIT_LENGTH
 from apps.releases.identity.release_identity import ReleaseIdentity
 
 

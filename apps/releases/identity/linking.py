@@ -17,8 +17,7 @@ from django.db.models.functions import Left, Lower
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Deployment, Release
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Release
 from apps.releases.identity.grouping import DeploymentIdentity, get_release_fields, group_by_release
 from apps.releases.identity.names import parse_name
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.releases.identity.comparison import get_version_number
 from apps.releases.identity.release_identity import ReleaseIdentity
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment

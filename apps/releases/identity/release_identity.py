@@ -12,8 +12,7 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment
 from apps.releases.identity.comparison import is_commit_hash, is_same_commit, is_same_version
 from apps.releases.identity.names import ReleaseName, parse_name
 

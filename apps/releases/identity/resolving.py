@@ -10,8 +10,7 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Release
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH, list_spellings
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Release, list_spellings
 from apps.releases.identity.comparison import is_commit_hash, is_same_commit
 from apps.releases.identity.names import IMAGE_ID_RE, ReleaseName, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity

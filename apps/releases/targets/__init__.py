@@ -1,1 +1,28 @@
 """Rollback targets: which earlier deployments are eligible and still available."""
+
+from apps.releases.targets.availability import IS_UNAVAILABLE
+from apps.releases.targets.candidates import (
+    Target,
+    check_availability,
+    describe_verdict,
+    explain_no_target,
+    find_rollback_target,
+    list_targets,
+    resolve_target,
+    select_default_target,
+    select_proposal_target,
+)
+from apps.releases.targets.eligibility import (
+    MAY_BE_KNOWN_GOOD,
+    VERDICT_STATUSES,
+    TargetStatus,
+    annotate_eligibility,
+    filter_default_targets,
+    filter_eligible,
+    get_eligibility,
+)
+from apps.releases.targets.hosted_releases import import_releases, list_importable_releases
+from apps.releases.targets.identifiers import get_by_identifier, list_unstored_releases
+from apps.releases.targets.image_checks import check_default_target
+from apps.releases.targets.probe import probe_targets
+from apps.releases.targets.staleness import count_releases_behind, describe_staleness

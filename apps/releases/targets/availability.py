@@ -9,8 +9,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.core.clock import is_recent
-from apps.deployments.models.images import HAS_MISSING_IMAGE, ImageReport, ImageState
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import HAS_MISSING_IMAGE, Deployment, ImageReport, ImageState
 
 MAX_CHECK_AGE = timedelta(hours=1)  # older checks show as "not checked recently"
 IS_UNAVAILABLE = Q(usable=False) | HAS_MISSING_IMAGE  # by stored results

@@ -11,12 +11,11 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 from django.utils.text import capfirst
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.images import ImageReport, ImageState
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.causes.suspects import START_TIME_TOLERANCE, suspected_rollout
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment, ImageReport, ImageState
+from apps.incidents.causes import START_TIME_TOLERANCE, suspected_rollout
+from apps.incidents.models import Incident
 from apps.releases import verdicts
 from apps.releases.targets.availability import (
     IS_UNAVAILABLE,

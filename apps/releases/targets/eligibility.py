@@ -23,16 +23,20 @@ from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subqu
 from django.db.models.functions import Cast, Coalesce, JSONObject, Now
 from django.db.models.lookups import Exact, GreaterThan, In
 
-from apps.accounts.permissions.scopes import Scope
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Scope, Visibility
 from apps.core.database_functions import database_function
 from apps.deployments import events
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import HAS_FAILED_VERIFICATION, HAS_PASSED_VERIFICATION, add_coverage
+from apps.deployments.models import (
+    HAS_FAILED_VERIFICATION,
+    HAS_PASSED_VERIFICATION,
+    Deployment,
+    Environment,
+    LivePeriod,
+    add_coverage,
+    non_production_filter,
+)
 from apps.health.models import ReleaseObservation
-from apps.incidents.causes.release_evidence import get_causes, list_impacts
+from apps.incidents.causes import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
 from apps.releases.tracking.host import UNFIT_KEY
 from apps.releases.verdicts import build_has_verdict_filter

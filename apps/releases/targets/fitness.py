@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from django.utils.text import capfirst
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.releases.targets.eligibility import Eligibility
 from apps.releases.tracking.host import HostReport
 from apps.releases.verdicts import ROLLED_BACK, Verdict

@@ -14,9 +14,8 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events, permissions
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report
@@ -69,7 +68,7 @@ def list_importable_releases(environment: Environment) -> ImportCandidates:
 
 
 def remember_importable(environment: Environment, host_report: HostReport) -> None:
-    """Keep the releases of a successful poll for `list_importable_releases`, in case the host is too slow for a page."""
+    """Keep the releases of a successful poll for importing, in case the host is too slow for a page."""
     releases = _list_usable_releases(host_report)[:MAX_CANDIDATES]
     without_authors = [replace(release, author="") for release in releases]  # erasure does not cover the cache
     cache.set(_get_cache_key(environment), PolledReleases(environment.live_id, without_authors), MAX_POLL_AGE_SECONDS)

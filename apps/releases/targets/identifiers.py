@@ -7,8 +7,8 @@ from dataclasses import replace
 from django.db import transaction
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import lock_environment
 from apps.releases.identity import resolving
 from apps.releases.identity.names import ReleaseName, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity

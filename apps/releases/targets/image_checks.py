@@ -18,15 +18,16 @@ from apps.core.clock import database_now
 from apps.core.leases import claim_many
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.images import (
+from apps.deployments.models import (
     MAX_MISSING_AGE,
     MAX_RESULT_AGE,
+    Deployment,
+    Environment,
     ImageFinding,
     ImageReport,
     ImageState,
     RegistryImage,
 )
-from apps.deployments.models.services import Deployment, Environment
 from apps.providers import events as provider_events
 from apps.providers.models import Connection
 from apps.providers.registry import UnknownProviderError, get_provider

@@ -11,9 +11,8 @@ from uuid import UUID
 from django.conf import settings
 
 from apps.core.clock import database_now
-from apps.deployments.models.images import ImageState, RegistryImage
-from apps.deployments.models.services import Environment
-from apps.providers.connections import credentials
+from apps.deployments.models import Environment, ImageState, RegistryImage
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider, list_providers
 from apps.providers.runner_environments import get_denial
@@ -175,9 +174,9 @@ class ImageLookup:
             client = self._get_client(connection, image.registry)
             release_connection()  # do not hold a database connection during the request
             check = client.check_image(image, known_manifest)
-        except (AccessDeniedError, AddressBlockedError, credentials.DecryptionError) as error:
+        except (AccessDeniedError, AddressBlockedError, DecryptionError) as error:
             _set_state(result, ImageState.NO_ACCESS, str(error))
-        except credentials.EncryptionKeysError as error:
+        except EncryptionKeysError as error:
             _set_state(result, ImageState.ERROR, str(error))
         except ProviderError as error:
             _set_failure(result, error)
@@ -192,7 +191,7 @@ class ImageLookup:
             if connection is None:
                 self._clients[key] = AnonymousClient(registry)
             else:
-                self._clients[key] = _get_capability(connection).open_registry(credentials.load_config(connection))
+                self._clients[key] = _get_capability(connection).open_registry(load_config(connection))
         return self._clients[key]
 
 

@@ -12,7 +12,7 @@ from django.db.models import QuerySet
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import MAX_ELIGIBLE_TARGETS, MAX_RECENT_TARGETS, check_availability
 from apps.releases.targets.eligibility import filter_default_targets
 from apps.releases.targets.hosted_releases import remember_importable

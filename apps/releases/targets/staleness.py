@@ -9,7 +9,7 @@ from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from apps.core.database_functions import database_function
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 
 MIN_STALE_AGE = timedelta(days=14)
 MIN_STALE_RELEASE_COUNT = 5

@@ -2,7 +2,7 @@
 
 from django import template
 
-from apps.deployments.models.services import Environment, Pin
+from apps.deployments.models import Environment, Pin
 from apps.releases.tracking.live_release import get_held_deployment
 
 register = template.Library()

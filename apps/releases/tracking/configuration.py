@@ -8,8 +8,7 @@ from datetime import timedelta
 
 from django.db.models import Q
 
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, LivePeriod
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import variable_snapshots

@@ -13,9 +13,8 @@ from datetime import datetime
 from django.db.models import Q
 
 from apps.deployments import events
-from apps.deployments.models.live_sources import SOURCE_REGISTRATION
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.models import SOURCE_REGISTRATION, Deployment, Environment
+from apps.deployments.services import get_deployment_names
 from apps.releases.identity import matching
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.matching import Candidate

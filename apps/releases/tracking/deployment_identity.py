@@ -14,8 +14,8 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import get_deployment_names
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.tracking.host import HostReport

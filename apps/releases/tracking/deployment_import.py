@@ -13,8 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import Principal, may_in_any_scope
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import starts_with_date
@@ -22,16 +21,21 @@ from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
 from apps.core.pickers.form_fields import PickerField
 from apps.deployments import permissions, validation
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.versions import list_spellings
-from apps.deployments.services.archive_guard import format_archived_reason
+from apps.deployments.models import Deployment, Environment, list_spellings
+from apps.deployments.services import format_archived_reason
 from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.tracking.registration import register_deployment
-from apps.web.bulk_import.columns import Column
-from apps.web.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
-from apps.web.bulk_import.table import Row
-from apps.web.bulk_import.timestamps import TIMESTAMP_QUALIFIER_COLUMNS, read_timestamp
-from apps.web.pickers.registry import get_picker
+from apps.web.bulk_import import (
+    TIMESTAMP_QUALIFIER_COLUMNS,
+    Column,
+    ImportContext,
+    ImportEntry,
+    Importer,
+    Row,
+    RowParser,
+    read_timestamp,
+)
+from apps.web.pickers import get_picker
 
 COLUMNS = (
     Column("version", (

@@ -6,8 +6,7 @@ import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment
 from apps.providers.registry import get_provider
 from apps.releases.identity.linking import link_deployment
 from apps.releases.tracking import deployment_identity

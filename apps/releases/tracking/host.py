@@ -15,8 +15,8 @@ from functools import cache
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.providers.connections import credentials
+from apps.deployments.models import Deployment, Environment
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.capabilities.hosting import (
@@ -121,8 +121,8 @@ def fetch_host_report(
 
     provider_name = get_provider(connection.provider).name
     try:
-        access = credentials.load_config(connection)
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        access = load_config(connection)
+    except (DecryptionError, EncryptionKeysError) as error:
         return HostReport(provider_name, timezone.now(), problem=str(error))
     try:
         future = _get_or_start_fetch(cache_key, connection.provider, access, refresh=refresh)
@@ -139,8 +139,8 @@ def fetch_live_report(environment: Environment) -> HostReport | None:
     if connection is None:
         return None
     try:
-        return _query_provider(connection.provider, credentials.load_config(connection), with_deployments=False)
-    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return _query_provider(connection.provider, load_config(connection), with_deployments=False)
+    except (DecryptionError, EncryptionKeysError) as error:
         return HostReport(get_provider(connection.provider).name, timezone.now(), problem=str(error))
 
 

@@ -15,8 +15,7 @@ from django.db.models import QuerySet
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_batch, process_each
-from apps.deployments.models.live_sources import POLL_INTERVAL
-from apps.deployments.models.services import Environment
+from apps.deployments.models import POLL_INTERVAL, Environment
 from apps.providers.models import Connection
 from apps.releases.tracking import poll_schedule
 from apps.releases.tracking.host import HostReport, fetch_host_report, fetch_live_report

@@ -4,9 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.web.bulk_import.columns import Column, Selection, normalise_heading
-from apps.web.bulk_import.statuses import is_null, normalise_status, parse_boolean, read_flag
-from apps.web.bulk_import.table import Cell, Row
+from apps.web.bulk_import import (
+    Cell,
+    Column,
+    Row,
+    Selection,
+    is_null,
+    normalise_heading,
+    normalise_status,
+    parse_boolean,
+    read_flag,
+)
 
 # Values are normalised like headings, so “in_progress” and “In progress” are the same.
 GOOD_STATUSES = frozenset(

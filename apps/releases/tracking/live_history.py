@@ -13,8 +13,7 @@ from operator import attrgetter
 from django.db.models import Min, QuerySet
 from django.db.models.functions import Least
 
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment, LivePeriod
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 
 

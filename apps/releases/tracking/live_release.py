@@ -16,12 +16,16 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events
-from apps.deployments.models.configuration import format_variables
-from apps.deployments.models.live_sources import SOURCE_RUN
-from apps.deployments.models.services import Deployment, Environment, Pin
-from apps.deployments.models.verification import QUEUED_REASON, VerificationState
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import (
+    QUEUED_REASON,
+    SOURCE_RUN,
+    Deployment,
+    Environment,
+    Pin,
+    VerificationState,
+    format_variables,
+)
+from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.tracking.pin_approvals import is_redeployment_approved

@@ -9,14 +9,15 @@ from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from apps.core.clock import is_recent
-from apps.deployments.models.live_sources import (
+from apps.deployments.models import (
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
     SOURCE_REGISTRATION,
     SOURCE_RUN,
+    Deployment,
+    Environment,
     get_poll_delay,
 )
-from apps.deployments.models.services import Deployment, Environment
 from apps.releases.identity.resolving import is_reported_version
 
 MAX_CURRENT_AGE = timedelta(seconds=30)  # an older observation is shown as stale

@@ -17,10 +17,15 @@ from django.utils import timezone
 from apps.core.clock import is_recent
 from apps.core.task_isolation import NO_LEASE, process_batch, process_each
 from apps.deployments import events
-from apps.deployments.models.live_sources import MAX_HOST_REPORT_AGE, SOURCE_HOST, SOURCE_PUBLIC_URL, get_poll_delay
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import (
+    MAX_HOST_REPORT_AGE,
+    SOURCE_HOST,
+    SOURCE_PUBLIC_URL,
+    Deployment,
+    Environment,
+    get_poll_delay,
+)
+from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.identity.release_identity import has_same_code
 from apps.releases.identity.resolving import find_deployments, is_reported_version
 from apps.releases.tracking.configuration import select_current

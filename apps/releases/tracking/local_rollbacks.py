@@ -11,10 +11,9 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.deployments import events
-from apps.deployments.models.live_sources import SOURCE_HOST
-from apps.deployments.models.services import Deployment, Environment, Pin
-from apps.deployments.services.event_names import get_deployment_names
-from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment, Pin
+from apps.deployments.services import get_deployment_names
+from apps.providers.runners import LocalRollbackReport, ReportedRelease
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_release import get_active_pin, mark_rolled_back
 from apps.releases.verdicts import get_verdict

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from django.db import connection
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment
-from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.models import Deployment
+from apps.deployments.services import get_deployment_names
 from apps.releases.identity.linking import link_deployment
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.timeline.audit_log import SYSTEM, record_event

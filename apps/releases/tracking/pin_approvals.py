@@ -5,10 +5,10 @@ from __future__ import annotations
 from uuid import UUID
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests import hash_content
 from apps.approvals.states import ApprovalState
 from apps.deployments import events
-from apps.deployments.models.services import Deployment, Pin
+from apps.deployments.models import Deployment, Pin
 from apps.releases.identity.names import ReleaseName, add_digest, parse_name
 from apps.releases.identity.release_identity import ReleaseIdentity
 from apps.releases.identity.resolving import names_same_commit, resolve
@@ -81,7 +81,7 @@ def get_verified_content(approval_request: ApprovalRequest) -> dict[str, str] | 
         details__question=str(approval_request.pk),  # "question" is the stored key for the approval request's ID
     ).first()
     content = {name: request_event.details[name] for name in CONTENT_FIELDS} if request_event else {}
-    return content if approval_requests.hash_content(content) == approval_request.content_hash else None
+    return content if hash_content(content) == approval_request.content_hash else None
 
 
 def _list_digests(service_id: UUID, name: ReleaseName) -> set[str]:

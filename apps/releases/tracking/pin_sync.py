@@ -5,8 +5,8 @@ from __future__ import annotations
 from django.db.models import QuerySet
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment, Environment, Pin
-from apps.deployments.services.event_names import get_deployment_names, get_environment_names
+from apps.deployments.models import Deployment, Environment, Pin
+from apps.deployments.services import get_deployment_names, get_environment_names
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
 from apps.releases.tracking.host import HostReport

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.core.clock import is_recent
 from apps.deployments import events
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_HOST_EVENT_INTERVAL = timedelta(minutes=4)

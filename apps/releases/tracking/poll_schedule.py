@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 
 from apps.core.leases import claim_many
 from apps.core.task_isolation import load_rows
-from apps.deployments.models.services import Environment, prefetch_open_pins
+from apps.deployments.models import Environment, prefetch_open_pins
 from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.tracking.host import get_hosting_connection
 

@@ -11,15 +11,11 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments import events, permissions, validation
-from apps.deployments.models.live_sources import SOURCE_REGISTRATION
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.versions import list_spellings
-from apps.deployments.services.archive_guard import require_locked_active
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import SOURCE_REGISTRATION, Deployment, Environment, list_spellings
+from apps.deployments.services import get_deployment_names, lock_environment, require_locked_active
 from apps.releases.identity import matching
 from apps.releases.identity.linking import link_deployment
 from apps.releases.identity.names import parse_name

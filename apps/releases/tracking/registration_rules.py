@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.deployments.validation import StoredMigration
 from apps.releases.identity.matching import MAX_REGISTRATION_GAP
 from apps.releases.identity.release_identity import ReleaseIdentity

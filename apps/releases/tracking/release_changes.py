@@ -11,10 +11,15 @@ from django.utils import timezone
 
 from apps.core.hooks import RequiredHook
 from apps.deployments import events
-from apps.deployments.models.live_sources import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION, SOURCE_RUN
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import (
+    SOURCE_HOST,
+    SOURCE_PUBLIC_URL,
+    SOURCE_REGISTRATION,
+    SOURCE_RUN,
+    Deployment,
+    Environment,
+)
+from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.identity.release_identity import has_same_build
 from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from apps.accounts.permissions.actors import Actor
+from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.archive_guard import require_locked_active
-from apps.deployments.services.event_names import get_deployment_names
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import Deployment, VerificationState
+from apps.deployments.services import get_deployment_names, lock_environment, require_locked_active
 from apps.releases.tracking.live_release import request_verification
 from apps.timeline.audit_log import record_event
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.health.probes.served_version import fetch_version
+from apps.deployments.models import Deployment, Environment
+from apps.health.probes import fetch_version
 from apps.releases.identity.resolving import is_reported_version
 
 SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"

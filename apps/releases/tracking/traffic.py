@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 
 COLOURS = ("blue", "green")
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 import logging
 from itertools import pairwise
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.providers.connections import credentials
+from apps.deployments.models import Deployment, Environment
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.registry import get_provider
 from apps.releases.tracking import variable_snapshots
 from apps.releases.tracking.configuration import find_replaced_period, record_configuration_change
@@ -46,11 +46,11 @@ def sync_variables(environment: Environment) -> int:
 
     fetched_count = 0
     try:
-        access = credentials.load_config(connection)
+        access = load_config(connection)
         for deployment in pending[:BATCH_SIZE]:
             _fetch_and_store(host, access, deployment)
             fetched_count += 1
-    except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+    except (ProviderError, DecryptionError, EncryptionKeysError) as error:
         logger.warning("Could not read the environment variables of %s: %s", environment, error)
     for deployment, previous in reversed(list(pairwise(recent))):  # oldest first: each builds on the one before
         record_configuration_change(deployment)

@@ -14,8 +14,8 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
-from apps.providers.connections.credentials import derive_fingerprint_key
+from apps.deployments.models import Deployment
+from apps.providers.connections import derive_fingerprint_key
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.capabilities.variables import Variable, VariableChange, diff_variables
 from rollback_portal.sdk.outcomes import sanitise_text

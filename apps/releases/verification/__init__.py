@@ -1,1 +1,14 @@
 """Release verification: observes each release after its rollout and reaches a verdict."""
+
+from apps.releases.verification.baseline import (
+    began_during_outage,
+    follows_failed_release,
+    is_faulty,
+    is_known_good,
+    load_live_baseline,
+)
+from apps.releases.verification.charts import Chart, load_charts
+from apps.releases.verification.connection_errors import load_connection_errors
+from apps.releases.verification.hooks import register_verification_blocker
+from apps.releases.verification.interference import find_blocker
+from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify, list_regressed_series

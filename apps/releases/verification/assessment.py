@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from apps.health import statistics
 from apps.health.metrics import MAX_CLOCK_SKEW
 from apps.health.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
-from apps.health.samples.series import SeriesKey, count_errors
+from apps.health.samples import SeriesKey, count_errors
 from apps.health.statistics import ErrorCounts, Outcome, SeriesComparison
 from apps.health.window import Interval, Window
 from apps.releases.verification.baseline import MAX_DETECTION_DELAY

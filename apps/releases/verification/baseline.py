@@ -13,14 +13,17 @@ from itertools import dropwhile
 
 from django.db.models import QuerySet
 
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
 from apps.health import statistics
 from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.samples import rounds
-from apps.health.samples.series import count_errors, group_by_series
-from apps.health.samples.source_changes import find_last_change
+from apps.health.samples import (
+    count_errors,
+    filter_measured,
+    find_last_change,
+    get_rollout_start,
+    group_by_series,
+    to_samples,
+)
 from apps.health.statistics import compute_known_median
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.targets.eligibility import get_eligibility
@@ -64,7 +67,7 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
     for candidate in _iter_candidates(period, usable_previous, loader.observations):
         samples = loader.load_observed(candidate)
         if candidate == usable_previous:  # the last rounds of any other release may show why it was replaced
-            rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
+            rollout_start = get_rollout_start(period.deployment, period.started_at)
             warm_up_end = candidate.started_at + timedelta(seconds=environment.monitoring.warm_up_seconds)
             samples = _prefer_rounds(samples, _drop_restarts(loader.load_rounds(candidate, rollout_start), warm_up_end))
         if samples:
@@ -185,16 +188,16 @@ class _SampleLoader:
 
 def _load_round_samples(period: LivePeriod, until: datetime) -> list[VerificationSample]:
     """Return the period's last synthetic checks before `until`, except those that another version answered."""
-    measured = rounds.filter_measured(max(period.started_at, until - PROBE_HISTORY), until)
+    measured = filter_measured(max(period.started_at, until - PROBE_HISTORY), until)
     probe_rounds = list(measured.filter(environment=period.environment_id).order_by("at"))
     versions = {probe_round.version for probe_round in probe_rounds}
     own_versions = {version for version in versions if not version or is_reported_version(period.deployment, version)}
-    return rounds.to_samples(probe_round for probe_round in probe_rounds if probe_round.version in own_versions)
+    return to_samples(probe_round for probe_round in probe_rounds if probe_round.version in own_versions)
 
 
 def _get_replacement_start(period: LivePeriod) -> datetime:
     """Return until when the synthetic checks show the state that the period's release inherited."""
-    rollout_start = rounds.get_rollout_start(period.deployment, period.started_at)
+    rollout_start = get_rollout_start(period.deployment, period.started_at)
     return max(rollout_start, period.started_at - MAX_DETECTION_DELAY)
 
 

@@ -8,8 +8,7 @@ from uuid import UUID
 
 from django.db.models import F
 
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, VerificationState
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
 
 UNSUCCESSFUL_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from apps.health.samples.series import SeriesKey
+from apps.health.samples import SeriesKey
 
 
 class Status(Enum):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from apps.core.hooks import HookList
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 
 _blockers: HookList[Callable[[Environment], str]] = HookList("verification blocker")
 

@@ -8,16 +8,14 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from apps.deployments.models.monitoring import MONITORING_SOURCE
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.scheduling.maintenance import find_maintenance
+from apps.deployments.models import MONITORING_SOURCE, Environment, VerificationState
+from apps.deployments.scheduling import find_maintenance
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
-from apps.health.samples.source_changes import find_last_change
+from apps.health.samples import find_last_change
 from apps.health.window import Window
-from apps.incidents.causes.release_evidence import select_impact_end
-from apps.incidents.models.incidents import Incident
+from apps.incidents.causes import select_impact_end
+from apps.incidents.models import Incident
 from apps.releases import dependencies
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.verification.baseline import follows_failed_release

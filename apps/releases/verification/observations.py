@@ -13,13 +13,11 @@ from datetime import datetime, timedelta
 from django.db import transaction
 
 from apps.core.clock import database_now
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.services import lock_environment
 from apps.health.metrics import has_metric_source
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.samples.series import SeriesKey
+from apps.health.samples import SeriesKey
 from apps.health.window import MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification

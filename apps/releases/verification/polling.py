@@ -21,9 +21,8 @@ from apps.core.clock import database_now, frozen_at
 from apps.core.leases import claim_many
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each, run_phases
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.models import Deployment, VerificationState
+from apps.deployments.services import find_probe_route
 from apps.health import metrics
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.window import Window

@@ -8,11 +8,10 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.deployments import events as deployment_events
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import Environment, VerificationState
+from apps.deployments.services import lock_environment
 from apps.incidents import events as incident_events
-from apps.incidents.models.incidents import AffectedEnvironment, Incident
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.releases.tracking.live_release import request_verification
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
 from apps.health.models import (
@@ -17,12 +17,10 @@ from apps.health.models import (
     SampleProblem,
     VerificationSample,
 )
-from apps.health.probes import served_version
-from apps.health.probes.probing import PathResult, PathTotals, probe_paths, total_by_path
-from apps.health.probes.responses import Responder
-from apps.health.samples import rounds
+from apps.health.probes import PathResult, PathTotals, Responder, find_version_among, probe_paths, total_by_path
+from apps.health.samples import filter_measured, to_samples
 from apps.health.window import MINUTE, Window
-from apps.providers.runners.probe_route import ProbeRoute
+from apps.providers.runners import ProbeRoute
 from apps.releases.identity.resolving import is_reported_version
 
 MAX_SAMPLE_SECONDS = 2.0  # no further round starts after this, so a slow service gets fewer requests
@@ -66,7 +64,7 @@ def _read_served_version(environment: Environment, route: ProbeRoute | None, res
     path = get_version_path(environment)
     if path and all(result.path != path for result in results):
         results = probe_paths(environment, route, [path])
-    return served_version.find_version_among(results, environment)
+    return find_version_among(results, environment)
 
 
 def _build_url_samples(totals: Sequence[PathTotals], now: datetime) -> list[VerificationSample]:
@@ -98,7 +96,7 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
         is_baseline=False,
         measured_at__gte=since,
     )
-    probes = [*observed, *rounds.to_samples(rounds.filter_measured(since).filter(environment=environment))]
+    probes = [*observed, *to_samples(filter_measured(since).filter(environment=environment))]
     # Each round also requests the version endpoint, which has no samples unless it is a monitored path.
     requests_per_probe = len(list_requested_paths(environment)) / len(list_round_paths(environment))
     for reading in readings:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.event_names import get_deployment_names
+from apps.deployments.models import Deployment, VerificationState
+from apps.deployments.services import get_deployment_names
 from apps.health.models import ReleaseObservation
 from apps.releases.verification.decision import Verdict
 from apps.timeline.audit_log import SYSTEM, record_event

@@ -1,0 +1,1 @@
+from apps.releases.views.service_page import EnvironmentPanel, HistoryRow

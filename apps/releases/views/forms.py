@@ -8,9 +8,9 @@ from django import forms
 
 from apps.accounts.models import Person
 from apps.core.local_times import LocalDateTimeField
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.views.forms import LinesField, TokensField
-from apps.providers.views.forms import call_with_form_errors
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.views import LinesField, TokensField
+from apps.providers.views import call_with_form_errors
 from apps.releases.tracking.registration import poll_and_register
 
 TRISTATE_CHOICES = [("", "Unknown"), ("yes", "Yes"), ("no", "No")]

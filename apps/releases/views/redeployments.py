@@ -10,9 +10,9 @@ from django.views.decorators.http import require_http_methods
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.deployments import permissions
-from apps.deployments.models.services import Environment
-from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
-from apps.providers.views.forms import call_with_form_errors
+from apps.deployments.models import Environment
+from apps.deployments.views import get_environment_or_404, redirect_if_renamed
+from apps.providers.views import call_with_form_errors
 from apps.releases.gate import redeployment
 from apps.releases.tracking.live_release import get_active_pin
 from apps.web.requests import Request

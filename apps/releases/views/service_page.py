@@ -11,15 +11,22 @@ from django.db.models import F
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility
-from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
-from apps.deployments.models.scheduling import ReleaseWindow, Reservation
-from apps.deployments.models.services import Deployment, Environment, Freeze, Pin, Service, prefetch_open_pins
-from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
-from apps.deployments.scheduling.reservations import get_active_reservations
-from apps.deployments.services.runner_assignments import find_unmonitored_url
-from apps.incidents.causes.suspects import describe_changes
+from apps.accounts.permissions import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility, get_scope
+from apps.deployments.freezes import SharedAccountBlock, find_shared_blocks
+from apps.deployments.models import (
+    Deployment,
+    Environment,
+    Freeze,
+    Pin,
+    ReleaseWindow,
+    Reservation,
+    Service,
+    prefetch_open_pins,
+)
+from apps.deployments.production import AccountUse, list_production_uses, match_production_uses
+from apps.deployments.scheduling import get_active_reservations
+from apps.deployments.services import find_unmonitored_url
+from apps.incidents.causes import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_proposal_target

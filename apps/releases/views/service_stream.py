@@ -8,12 +8,12 @@ from django.template.loader import render_to_string
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_internal_visibility, get_visibility, parse_visibility_key
+from apps.accounts.permissions import get_internal_visibility, get_visibility, parse_visibility_key
 from apps.deployments import permissions
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.releases.matrix import build_matrix
 from apps.releases.views.service_page import build_environment_panels
-from apps.timeline.live import stream
+from apps.timeline.live import Topic, build_fragment_stream, live_topic
 from apps.timeline.models import Event
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -33,8 +33,8 @@ def service_stream(request: Request, slug: str) -> StreamingHttpResponse:
         person = Person.objects.filter(pk=person_id, active=True).select_related("user").first()
         return person is not None and _get_audience(person) == audience
 
-    topic = stream.Topic(service.organisation_id, TOPIC, str(service.pk), audience)
-    return stream.build_fragment_stream(topic, allowed=is_allowed)
+    topic = Topic(service.organisation_id, TOPIC, str(service.pk), audience)
+    return build_fragment_stream(topic, allowed=is_allowed)
 
 
 @require_GET
@@ -59,7 +59,7 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.subject_kind in SUBJECT_KINDS
 
 
-@stream.live_topic(TOPIC, concerns=is_relevant_event, needs_refresh=lambda key: True)
+@live_topic(TOPIC, concerns=is_relevant_event, needs_refresh=lambda key: True)
 def render_fragments(key: str, audience: str) -> str:
     """Render the partials of the service whose id is `key`.
 

@@ -10,17 +10,25 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility
 from apps.core.exceptions import InvalidInputError
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
-from apps.deployments.models.services import Deployment, Environment, Service
-from apps.deployments.services import archiving, description
-from apps.deployments.services.archive_guard import require_active
-from apps.deployments.services.lookup import resolve_deployment_id
-from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
-from apps.deployments.views.reservation_forms import get_default_reservation_end
-from apps.deployments.views.services import render_form
+from apps.deployments.models import Deployment, Environment, Service
+from apps.deployments.services import (
+    get_dependents,
+    list_components,
+    list_dependencies,
+    require_active,
+    resolve_deployment_id,
+)
+from apps.deployments.views import (
+    get_default_reservation_end,
+    get_environment_or_404,
+    get_service_or_404,
+    redirect_if_renamed,
+    render_form,
+)
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.matrix import build_matrix
 from apps.releases.overview import get_production_environments
@@ -31,7 +39,7 @@ from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.views.forms import DeploymentForm, VerdictForm
 from apps.releases.views.service_page import build_environment_panels
-from apps.timeline.live.stream import get_latest_seq
+from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -88,9 +96,9 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
         "cursor": cursor,
         "matrix": build_matrix(service, visibility, release_visibility),
         "service": service,
-        "components": description.list_components(service),
-        "dependencies": description.list_dependencies(service, request.person),
-        "dependents": archiving.get_dependents(service, request.person),
+        "components": list_components(service),
+        "dependencies": list_dependencies(service, request.person),
+        "dependents": get_dependents(service, request.person),
         "panels": panels,
         "shows_releases": any(panel.shows_releases for panel in panels),
         "freezes": sorted(freezes, key=lambda freeze: freeze.created_at),

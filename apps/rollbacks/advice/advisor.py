@@ -10,22 +10,24 @@ from typing import Any, NamedTuple
 
 from django.utils import timezone
 
-from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.rules.evaluation import PolicyDecision
-from apps.approvals.rules.slots import describe_requirement
-from apps.approvals.rules.vocabulary import DATA_LOSS
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Deployment
-from apps.health.samples.readings import exceeds_threshold, get_readings
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import get_recovery_deadline
-from apps.playbooks.definition.approval_rule import get_playbook_impacts
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import DataLoss, PlaybookKind, RollbackScope, Symptom
+from apps.approvals.requests import get_role_names
+from apps.approvals.rules import DATA_LOSS, PolicyDecision, describe_requirement
+from apps.deployments.models import ROLES, Deployment
+from apps.health.samples import exceeds_threshold, get_readings
+from apps.incidents.models import Incident
+from apps.incidents.page import get_recovery_deadline
+from apps.playbooks.definition import (
+    DataLoss,
+    Definition,
+    PlaybookKind,
+    RollbackScope,
+    Symptom,
+    can_run_in,
+    get_installed_catalogue,
+    get_playbook_impacts,
+)
 from apps.playbooks.library import PublishedPlaybook, can_replace_deleted, list_published
-from apps.playbooks.matrix.matrix import (
+from apps.playbooks.matrix import (
     Assessment,
     MatrixRow,
     Symptoms,
@@ -34,7 +36,7 @@ from apps.playbooks.matrix.matrix import (
     filter_by_service,
     has_error_rate_range,
 )
-from apps.releases.targets.candidates import find_rollback_target
+from apps.releases.targets import find_rollback_target
 from apps.rollbacks import events
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
 from apps.rollbacks.planning.applicable_steps import (

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from apps.accounts.permission_codes import PROPOSE
-from apps.approvals.requests.satisfiability import list_approval_blockers
-from apps.approvals.rules.evaluation import ApprovalTerms
-from apps.approvals.views.request_card import build_preview_card
-from apps.incidents.impact.scope import focus_on_environment
+from apps.approvals.requests import list_approval_blockers
+from apps.approvals.rules import ApprovalTerms
+from apps.approvals.views import build_preview_card
+from apps.incidents.impact import focus_on_environment
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.planning.applicable_steps import build_condition_facts, filter_steps, get_reverted_changes
 from apps.rollbacks.planning.approval_rules import build_requests_for_terms, get_step_terms, predict_step_policies

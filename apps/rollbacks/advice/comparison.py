@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models.services import Deployment
-from apps.playbooks.definition.effects import EffectKind, Operation
-from apps.releases.targets.candidates import list_targets
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import Deployment
+from apps.playbooks.definition import EffectKind, Operation
+from apps.releases.targets import list_targets
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument

@@ -6,8 +6,8 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.matrix.matrix import Symptoms
+from apps.incidents.models import Incident
+from apps.playbooks.matrix import Symptoms
 from apps.rollbacks import events
 from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.ranking import RankedOption, find_option

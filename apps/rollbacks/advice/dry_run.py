@@ -13,33 +13,29 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see, may
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.rules import describe_requirement
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.ids import new_id
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import PRODUCTION_FIRST, build_environment_picker
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
 from apps.playbooks import permissions
-from apps.playbooks.definition.playbook import Definition, Input
-from apps.playbooks.definition.vocabulary import InputKind
-from apps.playbooks.file_format.inputs import mark_required_inputs, resolve_inputs
+from apps.playbooks.definition import Definition, Input, InputKind
+from apps.playbooks.file_format import mark_required_inputs, resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError
-from apps.releases.targets import candidates
-from apps.releases.targets.eligibility import filter_eligible
+from apps.playbooks.yaml_text import InvalidPlaybookError
+from apps.releases.targets import filter_eligible, resolve_target
 from apps.rollbacks.advice import dry_run_issues
 from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
 from apps.rollbacks.planning.builder import ProposalInput
 from apps.rollbacks.planning.effect_types import Effects
@@ -140,7 +136,8 @@ def simulate_in(
 ) -> DryRun:
     """Dry-run a playbook revision for a hypothetical incident that starts now in the environment.
 
-    `runs_custom_reads` allows queries and requests that the playbook's author wrote. See `simulate_playbook` for the rest.
+    `runs_custom_reads` allows queries and requests that the playbook's author wrote.
+    See `simulate_playbook` for the rest.
     """
     incident = build_unsaved_incident(environment, by=by, now=timezone.now(), severity=severity)
     return simulate_playbook(
@@ -189,7 +186,7 @@ def simulate_playbook(
         raise NotFoundError("Not found.")
     may(by, SEE_INTERNAL, environment).raise_if_denied()
 
-    incident = scope.focus_on_environment(incident, environment)  # a copy with `environment` as its primary environment
+    incident = focus_on_environment(incident, environment)  # a copy with `environment` as its primary environment
     definition = get_definition(revision)
     actual_run = _find_actual_run(incident, str(definition.kind))  # the incident's real rollback, to replay
     source_deployment = actual_run.previous if actual_run else _get_live_deployment(incident)
@@ -326,7 +323,7 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
         return _get_past_target(incident, previous)
 
     kind = str(definition.kind)
-    deployment = candidates.resolve_target(
+    deployment = resolve_target(
         incident.environment,
         identifier,
         incident.started_at,

@@ -7,16 +7,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment, Freeze
-from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.definition.playbook import Definition
+from apps.deployments.models import Environment, Freeze
+from apps.playbooks.definition import Definition, can_run_in
 from apps.providers import permissions as provider_permissions
-from apps.providers.connections.checking import run_provider_check
+from apps.providers.connections import run_provider_check
 from apps.providers.models import Connection
-from apps.releases.targets import candidates
-from apps.releases.tracking.host import fetch_host_report
+from apps.releases.targets import check_availability
+from apps.releases.tracking import fetch_host_report
 from apps.rollbacks.advice.step_predictions import StepPrediction
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import runner_availability
 from apps.rollbacks.planning.approval_rules import get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
@@ -87,7 +86,7 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
     target = proposal_input.target
     switches_traffic = any(spec.get("serves_traffic") for spec in draft.steps)
     if proposal_input.definition.kind == "rollback" and switches_traffic:
-        is_available, reason = candidates.check_availability(target, fetch_host_report(environment))
+        is_available, reason = check_availability(target, fetch_host_report(environment))
         if target.has_missing_image and target.image_report:
             is_available = False
             reason = target.image_report.summary

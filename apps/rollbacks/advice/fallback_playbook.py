@@ -9,13 +9,12 @@ from urllib.parse import urlencode
 from django.urls import reverse
 
 from apps.incidents.duplicates import build_incident_filter, get_survivor
-from apps.playbooks.definition.playbook import MESSAGE_ROLES
-from apps.playbooks.definition.vocabulary import RollbackScope
+from apps.playbooks.definition import MESSAGE_ROLES, RollbackScope
 from apps.playbooks.library import get_available, get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks.advice.reproposal import format_input
 from apps.rollbacks.causes import is_fixable
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState

@@ -10,13 +10,13 @@ from dataclasses import asdict, dataclass, field, replace
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Input
-from apps.playbooks.file_format.inputs import mark_required_inputs, validate_inputs
+from apps.deployments.models import Deployment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import ActionStep, CheckStep, Definition, Input, iter_nested_names
+from apps.playbooks.file_format import mark_required_inputs, validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.rollbacks import proposals
 from apps.rollbacks.advice.dry_run import get_sample_value
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.backup_choices import BackupListing
@@ -28,7 +28,6 @@ from apps.rollbacks.planning.provider_state import (
     is_access_failure,
 )
 from apps.rollbacks.planning.read_policy import ENUMERATED_INPUT_KINDS
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
@@ -76,7 +75,7 @@ def preview_plan(
     that depend on `target` are selected, but not resolved.
     """
     try:
-        proposal_input = proposing.build_input(
+        proposal_input = proposals.build_input(
             incident, by=requester, revision=revision, target=target, environment=incident.environment
         )
     except ApplicationError as error:

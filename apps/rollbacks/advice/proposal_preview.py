@@ -13,18 +13,19 @@ from functools import cached_property
 from django.db import connection, connections
 
 from apps.accounts.models import Person
-from apps.approvals.requests.lifecycle import hash_content
-from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.requests import hash_content
+from apps.approvals.rules import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import validate_inputs
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import Definition
+from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
+from apps.rollbacks import proposals
 from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.planning.applicable_steps import get_reverted_changes
 from apps.rollbacks.planning.approval_rules import predict_start_policy
@@ -41,7 +42,6 @@ from apps.rollbacks.planning.read_policy import (
 )
 from apps.rollbacks.planning.repair_step import predict_repair_step
 from apps.rollbacks.planning.target_check import require_available_target
-from apps.rollbacks.proposals import proposing
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
 READ_TIMEOUT_SECONDS = 4.0
@@ -105,7 +105,7 @@ class ProposalPreview:
         """Who must approve the start of the run. Without a plan, this is predicted from the playbook."""
         if self.draft:
             return self.draft.policy_decision
-        incident = scope.focus_on_environment(
+        incident = focus_on_environment(
             self.incident, self.environment
         )  # a copy with this environment as its primary one
         replaced_release = self.source
@@ -193,7 +193,7 @@ def add_plan(preview: ProposalPreview) -> ProposalPreview:
         preview = replace(preview, draft=draft)  # keep the plan even if the proposal is refused below
         kind = str(preview.definition.kind)
         require_available_target(preview.environment, proposal_input.target, kind, draft.steps, preview.reason)
-        draft = proposing.require_approvable(proposal_input, draft)  # may add a warning
+        draft = proposals.require_approvable(proposal_input, draft)  # may add a warning
     except ApplicationError as error:
         return replace(preview, blocker=error.message)
     except TimeoutError:
@@ -223,7 +223,7 @@ def _add_plan_in_thread(preview: ProposalPreview) -> ProposalPreview:
 def _build_input(preview: ProposalPreview) -> ProposalInput:
     """Return the planner's input for a preview."""
     assert preview.target is not None
-    proposal_input = proposing.build_input(
+    proposal_input = proposals.build_input(
         preview.incident,
         by=preview.requester,
         revision=preview.revision,

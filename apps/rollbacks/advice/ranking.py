@@ -11,9 +11,8 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from math import inf
 
-from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope
-from apps.playbooks.matrix.matrix import Assessment
-from apps.playbooks.matrix.wording import REACH_LABELS
+from apps.playbooks.definition import DataLoss, Recommendation, RollbackScope
+from apps.playbooks.matrix import REACH_LABELS, Assessment
 from rollback_portal.sdk.durations import format_duration
 
 

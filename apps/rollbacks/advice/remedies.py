@@ -7,9 +7,8 @@ from typing import NamedTuple
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.effects import EffectKind, Operation, predict_kinds, predict_step_operations
-from apps.playbooks.definition.playbook import Definition, Step
+from apps.incidents.models import Incident
+from apps.playbooks.definition import Definition, EffectKind, Operation, Step, predict_kinds, predict_step_operations
 from apps.playbooks.library import preference_key
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import list_with_missing_roles

@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from apps.incidents.duplicates import get_survivor
 from apps.playbooks.library import get_available
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.states import RollbackState
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from apps.databases.evidence import AssessedChange, Database, list_databases
 from apps.databases.models import SchemaExemption
-from apps.deployments.models.services import Deployment, Environment
-from apps.releases.targets.candidates import list_targets, select_proposal_target
+from apps.deployments.models import Deployment, Environment
+from apps.releases.targets import list_targets, select_proposal_target
 from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 

@@ -10,7 +10,7 @@ from functools import partial
 from django.db import connections
 
 from apps.checks.url_checks import run_check
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec

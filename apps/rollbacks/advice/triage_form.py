@@ -10,19 +10,20 @@ from django import forms
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.playbooks.definition.vocabulary import Symptom
+from apps.playbooks.definition import Symptom
 from apps.playbooks.library import get_decision_matrix
-from apps.playbooks.matrix.matrix import (
+from apps.playbooks.matrix import (
+    SYMPTOM_LABELS,
     Assessment,
     MatrixRow,
     Symptoms,
     assess,
     filter_by_service,
+    format_percent_range,
     get_error_rate_boundaries,
     get_percent_boundaries,
 )
-from apps.playbooks.matrix.wording import SYMPTOM_LABELS, format_percent_range
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from rollback_portal.sdk.durations import format_duration
 
 UNKNOWN = ""

@@ -7,12 +7,12 @@ from typing import Annotated
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
+from apps.accounts.permissions import may
+from apps.incidents.api import SelectedEnvironment, resolve_selected_environment
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.api.matrix import TriageAnswers
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
+from apps.playbooks.api import TriageAnswers
 from apps.rollbacks.advice import decision_record
 from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy
@@ -66,7 +66,7 @@ def _assess(request: Request, id: str, triage_params: AdviceQuery) -> IncidentAd
     may(rest_api.get_actor(request), SEE_INTERNAL, incident).raise_if_denied()
     environment = resolve_selected_environment(request, incident, triage_params.service, triage_params.environment)
     may(request.actor, SEE_INTERNAL, environment).raise_if_denied()
-    scoped_incident = scope.focus_on_environment(
+    scoped_incident = focus_on_environment(
         incident, environment
     )  # an in-memory copy with this as its primary environment
     answers = triage_params.merge_into(get_default_answers(scoped_incident))

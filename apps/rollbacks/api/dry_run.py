@@ -7,12 +7,11 @@ from typing import Annotated, Any
 from ninja import Field, Query, Router
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.services import lookup
-from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.services import resolve_environment, resolve_service
+from apps.incidents.api import SelectedEnvironment, resolve_selected_environment
+from apps.incidents.models import Incident
 from apps.playbooks import permissions
-from apps.playbooks.definition.playbook import SEVERITIES, Definition
-from apps.playbooks.definition.vocabulary import InputKind
+from apps.playbooks.definition import SEVERITIES, Definition, InputKind
 from apps.playbooks.library import get_definition
 from apps.playbooks.lookups import get_revision_or_404
 from apps.rollbacks.advice import dry_run
@@ -78,8 +77,8 @@ def _simulate(
     if not query.incident:
         if not query.service or not query.environment:
             raise InvalidInputError("Specify an incident, or a service and an environment.", field="incident")
-        service = lookup.resolve_service(request, query.service)
-        environment = lookup.resolve_environment(request, service, query.environment)
+        service = resolve_service(request, query.service)
+        environment = resolve_environment(request, service, query.environment)
         simulation = dry_run.simulate_in(
             revision,
             environment,

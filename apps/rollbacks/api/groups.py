@@ -8,19 +8,17 @@ from typing import Annotated
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
 from apps.core.exceptions import NotFoundError
-from apps.deployments.services import lookup
+from apps.deployments.services import resolve_environment, resolve_service
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import commands
 from apps.rollbacks.api.rollbacks import NewVote, RollbackAction, require_published_revision
 from apps.rollbacks.api.schemas.groups import RollbackGroupResponse, RollbackGroupSummaryResponse
 from apps.rollbacks.groups import proposals
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import RollbackState
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -177,8 +175,8 @@ def create_group_cancellation(request: Request, id: str, body: RollbackAction) -
 
 
 def _resolve_member(request: Request, member: NewGroupMember) -> proposals.MemberRequest:
-    service = lookup.resolve_service(request, member.service)
-    environment = lookup.resolve_environment(request, service, member.environment)
+    service = resolve_service(request, member.service)
+    environment = resolve_environment(request, service, member.environment)
     revision = None
     if member.playbook:
         playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=member.playbook)

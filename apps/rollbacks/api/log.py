@@ -11,10 +11,10 @@ from django.http import HttpResponse
 from pydantic import Field
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility, parse_visibility_key
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility, parse_visibility_key
 from apps.approvals.models import Vote
-from apps.incidents.page.labels import get_label
-from apps.rollbacks.models.runs import Plan, Rollback, RollbackQuerySet
+from apps.incidents.page import get_label
+from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
 from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.formatting import as_sentence

@@ -10,27 +10,31 @@ from django.http import HttpResponse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
-from apps.approvals.requests.ballot import Ballot
-from apps.approvals.rules.vocabulary import DECISIONS
+from apps.accounts.permissions import (
+    filter_by_visibility,
+    get_internal_visibility,
+    get_visibility,
+    may,
+    may_in_any_scope,
+)
+from apps.approvals.requests import Ballot
+from apps.approvals.rules import DECISIONS
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.incidents.api.environments import SelectedEnvironment, resolve_selected_environment
+from apps.incidents.api import SelectedEnvironment, resolve_selected_environment
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
-from apps.releases.tracking import host_polling
-from apps.rollbacks import commands, paused_runs
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import commands, paused_runs, proposals
 from apps.rollbacks.api.log import RollbackLogRow, build_log_csv_response, get_log_queryset, serialize_log_row
 from apps.rollbacks.api.schemas.rollbacks import RollbackResponse, RollbackSummaryResponse
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.available_playbooks import select_only_applicable
 from apps.rollbacks.planning.plan_types import PlanDocument
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import RollbackState
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -147,13 +151,13 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
     environment = resolve_selected_environment(request, incident, body.service, body.environment)
     may_propose(person, environment).raise_if_denied()
 
-    environment = host_polling.poll_host_now(environment)  # refresh the live release before choosing a target
+    environment = poll_host_now(environment)  # refresh the live release before choosing a target
     # An incident can span several environments. Choose the playbook and target from a copy that has this as primary.
-    incident_in_environment = scope.focus_on_environment(incident, environment)
+    incident_in_environment = focus_on_environment(incident, environment)
     if revision is None:
         revision = require_published_revision(select_only_applicable(incident_in_environment))
-    target = proposing.select_target(incident_in_environment, revision, body.target)
-    proposal_input, draft = proposing.prepare(
+    target = proposals.select_target(incident_in_environment, revision, body.target)
+    proposal_input, draft = proposals.prepare(
         incident,
         by=person,
         revision=revision,
@@ -166,7 +170,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
 
     def commit() -> Status[RollbackResponse]:
         """Store the proposal. `idempotent_after_reading` calls this once the provider reads above are done."""
-        rollback = proposing.propose(proposal_input, draft)
+        rollback = proposals.propose(proposal_input, draft)
         # If the policy requires no approver but the run is waiting, it needs only the requester's own approval.
         if draft.policy_decision.needs_no_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
             _start_self_approved(request, rollback, body)
@@ -228,10 +232,10 @@ def create_plan(request: Request, id: str) -> Callable[[], Status[RollbackRespon
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     rollback = find_rollback(request, id)
-    proposal_input, draft = proposing.prepare_replan(rollback, by=person)
+    proposal_input, draft = proposals.prepare_replan(rollback, by=person)
 
     def commit() -> Status[RollbackResponse]:
-        replanned = proposing.replan(rollback, proposal_input, draft)
+        replanned = proposals.replan(rollback, proposal_input, draft)
         return Status(201, build_response(request, replanned))
 
     return commit

@@ -15,10 +15,10 @@ from apps.accounts.dual_control import PendingChange
 from apps.databases import exemptions
 from apps.databases.evidence import Database
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
-from apps.deployments.api.lookup import get_environment_or_404
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.api import get_environment_or_404
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
-from apps.releases.targets.identifiers import get_by_identifier
+from apps.releases.targets import get_by_identifier
 from apps.rollbacks.advice.schema_report import build_report
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.planning.plan_types import SchemaVerdictSpec

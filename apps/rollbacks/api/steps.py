@@ -21,7 +21,7 @@ from apps.rollbacks.api.schemas.steps import (
 )
 from apps.rollbacks.interventions import diagnosis, requests, results
 from apps.rollbacks.interventions.options import list_options, needs_decision
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from django.db import transaction
 
-from apps.deployments.freezes.kill_switch import format_scope, join_global_freezes, lock_organisation
-from apps.deployments.freezes.shared_accounts import NARROW_SCOPES, find_shared_blocks
-from apps.deployments.models.services import Freeze
-from apps.deployments.production.account_usage import AccountUse, list_account_uses
-from apps.deployments.production.separation import find_shared_use
-from apps.providers.connections.target_accounts import get_target_accounts
+from apps.deployments.freezes import (
+    NARROW_SCOPES,
+    find_shared_blocks,
+    format_scope,
+    join_global_freezes,
+    lock_organisation,
+)
+from apps.deployments.models import Freeze
+from apps.deployments.production import AccountUse, find_shared_use, list_account_uses
+from apps.providers.connections import get_target_accounts
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 
 def get_read_refusal(connection: Connection) -> str:

@@ -11,8 +11,7 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.providers import events, permissions
-from apps.providers.connections import credentials, lifecycle
-from apps.providers.connections.validate import require_provider
+from apps.providers.connections import load_config, require_provider, run_connection_check
 from apps.providers.models import Connection
 from apps.rollbacks.contract_checks import guards
 from apps.rollbacks.contract_checks.checks import CheckFailedError, ProjectChecks, Releases, get_label
@@ -65,13 +64,13 @@ class ContractSession:
 
     def _run_checks(self, target_name: str) -> Iterator[Finding]:
         """Run the read-only checks and then, if there is a `confirm` callback, a real rollback."""
-        self.connection = lifecycle.run_connection_check(self.connection, by=self.by)
+        self.connection = run_connection_check(self.connection, by=self.by)
         self._require_allowed()  # the check may have revealed that this project is also used in production
         yield from (Finding(finding["level"], finding["message"]) for finding in self.connection.findings)
         if not self.connection.check_ok:
             raise CheckFailedError("The connection check failed.")
 
-        checks = ProjectChecks(self.provider, credentials.load_config(self.connection))
+        checks = ProjectChecks(self.provider, load_config(self.connection))
         yield checks.check_discovery()
         releases = checks.select_releases(target_name)
         yield Finding("ok", f"{get_label(releases.live)} is live, and {get_label(releases.target)} is the target.")

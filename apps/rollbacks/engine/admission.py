@@ -11,8 +11,7 @@ from apps.rollbacks.engine import run_end
 from apps.rollbacks.environment_queue import is_only_monitoring, list_remaining_steps, list_runs_ahead
 from apps.rollbacks.lease.lease import revoke
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.effects import store_effects
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict

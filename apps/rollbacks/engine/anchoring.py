@@ -2,11 +2,11 @@
 
 from apps.core.periodic_tasks import periodic_task
 from apps.rollbacks import events, group_events
-from apps.timeline.anchors import writer
+from apps.timeline.anchors import TICK_SECONDS, write_due_anchors
 
 URGENT_KINDS = [kind.name for kind in (*events.TERMINAL_EVENTS, *group_events.TERMINAL_EVENTS)]
 
 
-@periodic_task("anchor the audit log", interval_seconds=writer.TICK_SECONDS)
+@periodic_task("anchor the audit log", interval_seconds=TICK_SECONDS)
 def anchor_audit_logs() -> int:
-    return writer.write_due_anchors(URGENT_KINDS)
+    return write_due_anchors(URGENT_KINDS)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.playbooks.definition.vocabulary import OnFailure
-from apps.providers.connections.credentials import CredentialsWithheldError
+from apps.deployments.models import NOTIFICATION_ROLES
+from apps.playbooks.definition import OnFailure
+from apps.providers.connections import CredentialsWithheldError
 from apps.rollbacks.engine.decisions import AskOperator, Decision, Fail, Send, Undo, Verify, VerifyUndo
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.planning.approved_plan import CredentialsReplacedError

@@ -28,7 +28,7 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import LeaseLostError
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.optimistic_writes import MAX_WRITE_DELAY_SECONDS
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import (
     PlannedStep,
     build_attempt_context,
@@ -38,7 +38,7 @@ from apps.rollbacks.planning.approved_plan import (
 from apps.rollbacks.planning.provider_state import review_destructive_call
 from apps.rollbacks.states import AttemptState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_attempt, transition_step
-from apps.timeline.audit.batch import insert, update
+from apps.timeline.audit import insert, update
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import (
     ActionCall,

@@ -9,13 +9,13 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.accounts.authentication import attempt_counter
+from apps.accounts.authentication import claim_first_attempt
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models.runs import Attempt, Rollback, RollbackQuerySet
+from apps.rollbacks.models import Attempt, Rollback, RollbackQuerySet
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
 from apps.rollbacks.transitions import record_run_event
@@ -48,7 +48,7 @@ def check_finished_runs() -> int:
 
 def _claim_and_check(rollback: Rollback) -> int:
     """Check the run for drift unless a worker did so within the poll interval. Return the number of drift events."""
-    is_claimed = attempt_counter.claim_first_attempt(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
+    is_claimed = claim_first_attempt(f"finished-run:{rollback.pk}", MIN_POLL_INTERVAL)
     if not is_claimed:
         return 0
     # `process_each` logs a failure and tracks it until the next success. Wrap only the check itself, or a skipped
@@ -79,9 +79,7 @@ def _check_run(rollback: Rollback) -> int:
         needs_throttling = provider_interval > MIN_POLL_INTERVAL
         if needs_throttling:
             # Only the first caller in each interval gets True, across all workers.
-            is_due = attempt_counter.claim_first_attempt(
-                f"finished-run:{rollback.pk}:{position}:{part}", provider_interval
-            )
+            is_due = claim_first_attempt(f"finished-run:{rollback.pk}:{position}:{part}", provider_interval)
             if not is_due:
                 continue
         observation = _observe_part(rollback, step, part)

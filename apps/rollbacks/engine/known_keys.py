@@ -13,8 +13,8 @@ from django.conf import settings
 from django.db import connection
 from django.utils.crypto import salted_hmac
 
-from apps.providers.connections import credentials
-from apps.rollbacks.models.runs import KnownKeys
+from apps.providers.connections import list_key_fingerprints
+from apps.rollbacks.models import KnownKeys
 
 
 class KeyMismatchError(Exception):
@@ -101,7 +101,7 @@ def list_mismatches(local: KeyFingerprints, stored: KeyFingerprints) -> list[str
 
 def _get_local_fingerprints() -> KeyFingerprints:
     secret_fingerprint = salted_hmac("known keys", "", secret=settings.SECRET_KEY, algorithm="sha256").hexdigest()
-    return KeyFingerprints(secret_fingerprint, credentials.list_key_fingerprints(), settings.INSTANCE)
+    return KeyFingerprints(secret_fingerprint, list_key_fingerprints(), settings.INSTANCE)
 
 
 def _format_mismatch(mismatches: list[str]) -> str:

@@ -18,7 +18,7 @@ from django.db import DatabaseError, DataError, connection
 from apps.core.clock import database_now
 from apps.core.database_errors import log_database_error
 from apps.core.exceptions import ApplicationError
-from apps.providers.connections.credentials import CredentialsWithheldError, DecryptionError
+from apps.providers.connections import CredentialsWithheldError, DecryptionError
 from apps.rollbacks.engine import (
     admission,
     approved_credentials,
@@ -55,7 +55,7 @@ from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLostError, acquire
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.optimistic_writes import StaleStateError
 from apps.rollbacks.lifecycle import pause_for_expiry
-from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, RollbackState
 from apps.rollbacks.verification import row_counts
 from rollback_portal.sdk.contract import ProviderError

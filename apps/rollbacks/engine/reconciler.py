@@ -21,7 +21,7 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import is_confirmed_dead
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.snapshot import READ_CAUSE_KEY
-from apps.rollbacks.models.runs import Attempt, Step
+from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState
 from apps.rollbacks.transitions import record_run_event, transition_attempt
 from apps.timeline.audit_log import SYSTEM

@@ -9,11 +9,11 @@ from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Least
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.models.incidents import Incident
-from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
-from apps.releases.tracking.release_changes import ReleaseCause
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.models import Incident
+from apps.releases.identity import ReleaseIdentity, has_same_build
+from apps.releases.tracking import ReleaseCause
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.commits.builds import is_built_by
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepState

@@ -17,13 +17,13 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.models import Exists, OuterRef, QuerySet
 
 from apps.accounts.models import Organisation
-from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.models.services import Freeze
+from apps.deployments.freezes import freeze_all
+from apps.deployments.models import Freeze
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models.runs import DatabaseIdentity, Rollback
+from apps.rollbacks.models import DatabaseIdentity, Rollback
 from apps.rollbacks.states import RollbackState
-from apps.timeline.anchors import writer
+from apps.timeline.anchors import matches_chain, read_latest_anchors
 from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
@@ -147,9 +147,9 @@ def _hash_missing_anchors() -> str:
 
     An anchor is a record on disk of an audit log entry. A database that lacks that entry has lost data.
     """
-    latest_anchors = sorted(writer.read_latest_anchors().items())
+    latest_anchors = sorted(read_latest_anchors().items())
     missing_entries = [
-        f" {organisation}:{anchor.seq}" for organisation, anchor in latest_anchors if not writer.matches_chain(anchor)
+        f" {organisation}:{anchor.seq}" for organisation, anchor in latest_anchors if not matches_chain(anchor)
     ]
     if not missing_entries:
         return ""

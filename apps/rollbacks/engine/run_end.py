@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from apps.accounts.permissions.visibility import NO_VISIBILITY
-from apps.deployments.models.services import FreezeSwitch
-from apps.releases.tracking.live_release import lift_pin
+from apps.accounts.permissions import NO_VISIBILITY
+from apps.deployments.models import FreezeSwitch
+from apps.releases.tracking import lift_pin
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.changes import describe_failure, get_changes, summarize
 from apps.rollbacks.outcomes.commits.builds import find_build
 from apps.rollbacks.outcomes.effects import makes_target_live, store_effects
@@ -21,7 +21,7 @@ from apps.rollbacks.planning.shared_freezes import list_frozen_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 

@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from django.conf import settings
 from django.db.models import Q
 
-from apps.deployments.models.services import FreezeSwitch
+from apps.deployments.models import FreezeSwitch
 from apps.rollbacks import events
 from apps.rollbacks.lease.lease import Heartbeat, Lease, fenced
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import CallProgress

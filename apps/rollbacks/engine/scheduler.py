@@ -40,7 +40,7 @@ from apps.rollbacks.states import (
 )
 
 if TYPE_CHECKING:
-    from apps.rollbacks.models.runs import Step
+    from apps.rollbacks.models import Step
 
 
 STARTED_MANUAL_STATES = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepState.FAILED})  # may be partly done

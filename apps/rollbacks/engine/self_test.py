@@ -20,7 +20,7 @@ from psycopg.errors import DiskFull
 
 from apps.core.database_errors import is_connection_error, log_database_error
 from apps.rollbacks.lease import lease
-from apps.rollbacks.models.runs import Attempt, Worker
+from apps.rollbacks.models import Attempt, Worker
 from apps.timeline.models import Event
 
 logger = logging.getLogger(__name__)

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from apps.deployments.events import WENT_LIVE
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.providers.registry import get_provider
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.tracking.live_release import record_went_live
-from apps.releases.tracking.release_changes import record_build_live
-from apps.rollbacks.models.runs import Rollback, Step
-from apps.rollbacks.models.stored_types import StoredBuild
+from apps.releases.identity import ReleaseIdentity
+from apps.releases.tracking import record_build_live, record_went_live
+from apps.rollbacks.models import Rollback, Step, StoredBuild
 from apps.rollbacks.outcomes.commits.builds import as_deployment, is_built_by
 from apps.rollbacks.outcomes.commits.queue import get_repository_links, request_comparison
 from apps.timeline.audit_log import SYSTEM

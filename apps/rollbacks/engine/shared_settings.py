@@ -12,7 +12,7 @@ from functools import cache
 from django.conf import settings
 from django.utils.crypto import salted_hmac
 
-from apps.rollbacks.models.runs import Worker
+from apps.rollbacks.models import Worker
 
 SHARED_SETTINGS = (
     *("BASE_URL", "EMAIL_URL", "OUTBOUND_ALLOW", "HTTPS_PROXY", "SQL_SCRIPTS", "ANCHOR_KEYS"),

@@ -10,20 +10,20 @@ from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.requests import Fact
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.playbooks.definition.effects import EffectKind
+from apps.playbooks.definition import EffectKind
 from apps.rollbacks import events, paused_runs, wake
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lifecycle import lock_requested_step
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.commits.builds import get_build_details
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import format_ranges, summarise_outcomes
@@ -41,7 +41,7 @@ from apps.rollbacks.planning.title import format_step_request_title
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import record_run_event
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 from apps.timeline.audit_log import SYSTEM, System
 
 UNGRANTED_STATES = frozenset({ApprovalState.REJECTED, ApprovalState.EXPIRED, ApprovalState.VOID})
@@ -156,7 +156,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
 def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalRequest:
     """Create the step's approval request from the requirement stored in the approved plan."""
     requirement = spec["approvals"]
-    return lifecycle.request_approval(
+    return requests.request_approval(
         organisation=run.organisation,
         kind=get_approval_kind(step.kind),
         title=format_step_request_title(run, f"{run.reference}, step {step.position}: {step.name}"),

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.rollbacks import events
 from apps.rollbacks.engine.decisions import BeginStep
 from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.timeline.audit_log import SYSTEM

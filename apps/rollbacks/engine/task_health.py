@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import asdict, dataclass
 
 from apps.core.periodic_tasks import list_periodic_tasks
-from apps.rollbacks.models.runs import Worker
+from apps.rollbacks.models import Worker
 
 
 @dataclass(frozen=True)

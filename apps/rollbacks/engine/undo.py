@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from datetime import timedelta
 
 from apps.core.clock import database_now
-from apps.deployments.models.services import Deployment
-from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.deployments.models import Deployment
+from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks import causes, events
 from apps.rollbacks.engine import run_end, served_release
 from apps.rollbacks.engine.verifier import POLL_SECONDS, merge_verifications, verify_at_public_url
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.planning.time_limits import get_undo_timeout_seconds

@@ -9,8 +9,8 @@ from typing import Any
 
 from apps.core.clock import database_now
 from apps.databases.schedule import request_read
-from apps.deployments.models.services import Deployment
-from apps.releases.tracking.serving import check_serving
+from apps.deployments.models import Deployment
+from apps.releases.tracking import check_serving
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release
@@ -18,13 +18,12 @@ from apps.rollbacks.engine.step_start import begin_next_step
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback, Step
-from apps.rollbacks.models.stored_types import Indicator
+from apps.rollbacks.models import Indicator, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.states import StepState
 from apps.rollbacks.transitions import record_run_event, transition_step
 from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk.contract import ErrorCause, Verification, VerificationStatus

@@ -30,7 +30,7 @@ from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.engine.self_test import SelfTestScheduler
 from apps.rollbacks.lease import lease
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
-from apps.rollbacks.models.runs import Rollback, Worker
+from apps.rollbacks.models import Rollback, Worker
 
 logger = logging.getLogger(__name__)
 

@@ -10,13 +10,12 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.requests import Fact
 from apps.deployments.events import FREEZE_LIFT_REQUESTED
-from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.models.services import Environment, Freeze
+from apps.deployments.freezes import attach_shared_connections
+from apps.deployments.models import Environment, Freeze
 from apps.deployments.permissions import is_installation_operator
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, PROGRESSING_STATES, RollbackState
 from apps.timeline.audit_log import get_events_about

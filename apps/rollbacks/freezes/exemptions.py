@@ -10,14 +10,12 @@ from datetime import datetime
 from django.db.models import Q
 
 from apps.core.clock import database_now
-from apps.deployments.models.services import Deployment, Environment
-from apps.playbooks.definition.effects import EffectKind
-from apps.releases.gate.lookup import is_release
-from apps.releases.gate.promotion import has_served
-from apps.releases.identity.names import ReleaseName
-from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition import EffectKind
+from apps.releases.gate import has_served, is_release
+from apps.releases.identity import ReleaseIdentity, ReleaseName
 from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 

@@ -14,19 +14,17 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 
 from apps.accounts.models import Person
-from apps.approvals.requests import lifecycle as approvals
-from apps.approvals.requests.joint_votes import lock_requests
+from apps.approvals.requests import close_request, lock_requests, void_request
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.rollbacks import environment_queue, events, group_events, lifecycle, paused_runs, recovery, step_requests
 from apps.rollbacks.engine import admission
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, RollbackGroup, Step
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event, transition_group, transition_run
@@ -108,7 +106,7 @@ def record_group_event(event_kind: EventKind, group: RollbackGroup, *, by: Perso
 def cancel_unstarted(members: Iterable[Rollback], reason: str, *, by: Person | System = SYSTEM) -> None:
     """Cancel locked members that have changed nothing, which releases their environments."""
     for member in members:
-        approvals.void_request(member.approval_request, by=by, reason=reason)
+        void_request(member.approval_request, by=by, reason=reason)
         summary = f"Nothing was changed. {reason}"
         transition_run(member, RollbackState.CANCELLED, reason=summary)
         title = member.title
@@ -208,7 +206,7 @@ def _record_approval(group: RollbackGroup) -> None:
 def _expire(members: Iterable[Rollback]) -> None:
     for member in members:
         if member.approval_request.state == ApprovalState.OPEN:
-            approvals.close_request(member.approval_request, ApprovalState.EXPIRED)
+            close_request(member.approval_request, ApprovalState.EXPIRED)
         lifecycle.expire(member.approval_request)
 
 

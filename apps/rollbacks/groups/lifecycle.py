@@ -8,18 +8,14 @@ from django.db import transaction
 from django.db.models import prefetch_related_objects
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility, get_internal_visibility
-from apps.approvals.requests import lifecycle as approvals
-from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.joint_votes import require_participant
+from apps.accounts.permissions import Actor, Visibility, get_internal_visibility, get_scope
+from apps.approvals.requests import Ballot, StaleRequestError, cast_vote, require_participant
 from apps.core.exceptions import ApplicationError, PermissionResult
 from apps.rollbacks import group_events, lifecycle, paused_runs, step_requests, wake
 from apps.rollbacks import permissions as run_permissions
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdicts
 from apps.rollbacks.states import RollbackState
 
@@ -37,7 +33,7 @@ def vote_on_group(group: RollbackGroup, ballot: Ballot, *, by: Person) -> None:
             if ballot.is_approval and status.group.state == RollbackState.AWAITING_APPROVAL:
                 _require_fresh_plans(status, by)
             # The members' requests are joined, so a vote on the first one applies to all.
-            approvals.cast_vote(status.members[0].approval_request, ballot, by=by)
+            cast_vote(status.members[0].approval_request, ballot, by=by)
         except ApplicationError as error:  # report the group's state and hash, not a member's
             error.extra = {**error.extra, "state": status.group.state}
             if "plan_hash" in error.extra:
@@ -125,7 +121,7 @@ def _require_fresh_plans(status: GroupStatus, person: Person) -> None:
     """
     if reason := _describe_outdated_plans(status, get_internal_visibility(person)):
         require_participant(person, [member.approval_request for member in status.members])
-        raise approvals.StaleRequestError(reason, plan_hash=status.group.plan_hash)
+        raise StaleRequestError(reason, plan_hash=status.group.plan_hash)
 
 
 def _describe_outdated_plans(status: GroupStatus, visibility: Visibility) -> str:

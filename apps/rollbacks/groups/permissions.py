@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apps.accounts.permissions.actors import Actor
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import Actor, can_see
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.rollbacks.groups.status import SETTLED_STATES, GroupStatus
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_operate, may_propose
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 

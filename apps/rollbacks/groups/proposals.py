@@ -18,26 +18,23 @@ from django.db.models import Exists, Max, OuterRef, Q
 
 from apps.accounts.models import Person
 from apps.approvals.models import JointApproval
-from apps.approvals.requests.lifecycle import hash_content
+from apps.approvals.requests import hash_content
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Deployment, Environment, Release
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment, Release
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.tracking import host_polling
-from apps.rollbacks import group_events, permissions
+from apps.releases.identity import ReleaseIdentity
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import group_events, permissions, proposals
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.permissions import may_replan
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding, Rollback, RollbackGroup
 from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
@@ -70,7 +67,7 @@ class _PlanningJob(NamedTuple):
 
     stage: int
     environment: Environment
-    prepare: Callable[[], proposing.PreparedProposal]
+    prepare: Callable[[], proposals.PreparedProposal]
 
 
 def compute_plan_hash(member_hashes: Iterable[tuple[int, str]]) -> str:
@@ -116,7 +113,7 @@ def propose(drafts: Sequence[MemberDraft]) -> RollbackGroup:
     )
     coordinator.record_group_event(group_events.PROPOSED, group, by=requester, plan_hash=group.plan_hash)
     for member in drafts:
-        proposing.propose(member.proposal_input, member.draft, group=group, group_stage=member.stage)
+        proposals.propose(member.proposal_input, member.draft, group=group, group_stage=member.stage)
     return group
 
 
@@ -132,7 +129,7 @@ def prepare_replan(group: RollbackGroup, *, by: Person) -> list[MemberDraft]:
 
     jobs = []
     for member in members:
-        planner = partial(proposing.prepare_replan, member, by=by)
+        planner = partial(proposals.prepare_replan, member, by=by)
         jobs.append(_PlanningJob(member.group_stage, member.environment, planner))
     return _plan_concurrently(jobs)
 
@@ -151,7 +148,7 @@ def replan(group: RollbackGroup, drafts: Sequence[MemberDraft]) -> RollbackGroup
     runs_by_id = {run.pk: run for run in status.members}
     for member in drafts:
         run = runs_by_id[member.proposal_input.rollback_id]
-        proposing.replan(run, member.proposal_input, member.draft, group=group)
+        proposals.replan(run, member.proposal_input, member.draft, group=group)
     return group
 
 
@@ -243,19 +240,19 @@ def _run_planner(job: _PlanningJob) -> MemberDraft:
         connections.close_all()
 
 
-def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposing.PreparedProposal:
+def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposals.PreparedProposal:
     """Plan one environment's rollback, using the default playbook unless the request names a revision."""
-    environment = host_polling.poll_host_now(member.environment)  # refresh which release is live
-    focused_incident = scope.focus_on_environment(incident, environment)  # a copy with this as its primary environment
+    environment = poll_host_now(member.environment)  # refresh which release is live
+    focused_incident = focus_on_environment(incident, environment)  # a copy with this as its primary environment
     revision = member.revision or select_default_playbook(focused_incident)
     definition = get_definition(revision)
     if definition.kind != "rollback":
         raise InvalidInputError(f"“{definition.name}” rolls forward, so it must run on its own.", field="playbook")
-    return proposing.prepare(
+    return proposals.prepare(
         incident,
         by=by,
         revision=revision,
-        target=proposing.select_target(focused_incident, revision, member.target),
+        target=proposals.select_target(focused_incident, revision, member.target),
         inputs=member.inputs,
         environment=environment,
         reason=member.reason,

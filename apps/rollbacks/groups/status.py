@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import join_names
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.approvals.rules import join_names
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 SETTLED_STATES = FINAL_STATES | {RollbackState.NEEDS_OPERATOR}  # nothing more happens without an operator

@@ -15,9 +15,9 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.utils import timezone
 
 from apps.providers import registry
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.step_outcomes import format_steps
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.planning.formatting import get_executor_name

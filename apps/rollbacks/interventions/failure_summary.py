@@ -12,13 +12,13 @@ from enum import StrEnum
 from django.urls import reverse
 from django.utils.text import Truncator
 
-from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.playbooks.definition import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.outcomes.step_outcomes import format_steps
 from apps.rollbacks.planning.formatting import as_sentence

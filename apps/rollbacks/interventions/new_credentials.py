@@ -9,7 +9,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.rollbacks import events, step_requests
 from apps.rollbacks.interventions.results import reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event

@@ -10,9 +10,9 @@ from django.utils.text import capfirst
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import get_role_names
-from apps.approvals.rules.slots import describe_requirement, join_names
-from apps.approvals.views.request_card import build_preview_card
+from apps.approvals.requests import get_role_names
+from apps.approvals.rules import describe_requirement, join_names
+from apps.approvals.views import build_preview_card
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
@@ -20,7 +20,7 @@ from apps.rollbacks.interventions.new_credentials import is_only_blocker
 from apps.rollbacks.interventions.requests import evaluate_policy, preview_request, retry_may_duplicate
 from apps.rollbacks.interventions.results import is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary, format_ranges, summarise_outcomes
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.plan_types import load_plan

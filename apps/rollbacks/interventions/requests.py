@@ -16,14 +16,14 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import OPERATE
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.approvals.requests import lifecycle, satisfiability
-from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.requests import list_approval_blockers, request_approval
+from apps.approvals.rules import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.rollbacks import causes, events, paused_runs, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
 from apps.rollbacks.interventions.results import RequestDetails, require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import (
     build_requests_for_terms,
     evaluate_for_run,
@@ -134,9 +134,7 @@ def preview_request(rollback: Rollback, policy_decision: PolicyDecision, request
     (unsaved_request,) = build_requests_for_terms(rollback.environment, requester, [policy_decision.as_plan()])
     if policy_decision.needs_no_approval:  # an operator never takes these actions alone
         return RequestPreview(unsaved_request, "No role can approve this request. Assign an operator role to a user.")
-    return RequestPreview(
-        unsaved_request, satisfiability.list_approval_blockers([unsaved_request], OPERATE, "request")[0]
-    )
+    return RequestPreview(unsaved_request, list_approval_blockers([unsaved_request], OPERATE, "request")[0])
 
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
@@ -238,7 +236,7 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         raise ApplicationError(blocker, code="nobody_else")
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
     title = TITLE_BY_KIND[kind].format(position=step.position, name=step.name)
-    approval_request = lifecycle.request_approval(
+    approval_request = request_approval(
         organisation=rollback.organisation,
         kind=kind,
         title=format_step_request_title(rollback, title),

@@ -8,12 +8,12 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.requests import Fact
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks import events, paused_runs, wake
 from apps.rollbacks.lifecycle import lock_requested_step, lock_step, pause_for_expiry
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.progress.pending_cleanup import get_required_cleanup

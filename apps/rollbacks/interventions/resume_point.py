@@ -20,7 +20,7 @@ from apps.rollbacks.interventions.results import (
     resume_run,
 )
 from apps.rollbacks.lifecycle import lock_step
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
 from apps.rollbacks.states import STUCK_STEP_STATES, RollbackState, StepState

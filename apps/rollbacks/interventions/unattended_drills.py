@@ -6,7 +6,7 @@ from django.db import transaction
 
 from apps.rollbacks import events, lifecycle, step_requests
 from apps.rollbacks.interventions.results import resume_run
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from apps.rollbacks.models.runs import LogLine, Rollback
-from apps.timeline.audit.batch import insert
+from apps.rollbacks.models import LogLine, Rollback
+from apps.timeline.audit import insert
 from rollback_portal.sdk import http_client
 
 JournalLine = tuple[datetime, str, str]

@@ -27,9 +27,9 @@ from django.db.models.functions import Now
 
 from apps.core.clock import clock_timestamp, frozen_at
 from apps.core.database_errors import log_database_error
-from apps.rollbacks.models.runs import Rollback, Worker
+from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.states import ACTIVE_STATES
-from apps.timeline.audit.batch import atomic_batch
+from apps.timeline.audit import atomic_batch
 
 logger = logging.getLogger(__name__)
 

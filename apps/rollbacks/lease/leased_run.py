@@ -36,11 +36,10 @@ from apps.rollbacks.lease.optimistic_writes import (
     is_stale_write,
 )
 from apps.rollbacks.lease.snapshot import RunSnapshot, StepSnapshot, build_snapshot
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, DONE_STEP_STATES
-from apps.timeline.audit.batch import Batch, atomic_batch, collect
-from apps.timeline.audit.pipeline import TransactionPipeline
+from apps.timeline.audit import Batch, TransactionPipeline, atomic_batch, collect
 from rollback_portal.sdk.contract import ConnectionConfig, ErrorCause
 
 RELATED = ("plan", "incident", "service", "target", "environment", "approval_request")  # needed throughout every run

@@ -13,7 +13,7 @@ from typing import TypeVar
 import psycopg
 from django.db import DatabaseError, connection
 
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 
 T = TypeVar("T")
 WriteOperation = Callable[[Rollback], T]

@@ -9,12 +9,12 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.states import StepApprovalState
 
 if TYPE_CHECKING:
-    from apps.rollbacks.models.runs import Step
+    from apps.rollbacks.models import Step
 
 READ_CAUSE_KEY = "read_cause"  # evidence key for the error that prevented reconciliation
 

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.rollbacks.models.runs import Attempt, AttemptEvidence
+from apps.rollbacks.models import Attempt, AttemptEvidence
 
 
 def get_spool_dir() -> Path:

@@ -8,8 +8,8 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from apps.accounts.models import Person
-from apps.deployments.freezes.lifecycle import FREEZE_TARGETS
-from apps.deployments.models.services import Environment, Service
+from apps.deployments.freezes import FREEZE_TARGETS
+from apps.deployments.models import Environment, Service
 
 
 @dataclass(frozen=True)

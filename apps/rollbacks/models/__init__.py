@@ -1,1 +1,31 @@
 """Models for runs and coordinated rollbacks, and the types of their stored JSON."""
+
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import (
+    Attempt,
+    AttemptEvidence,
+    Comparison,
+    DatabaseIdentity,
+    FollowUpStage,
+    KnownKeys,
+    LogLine,
+    Plan,
+    Rollback,
+    RollbackQuerySet,
+    RowCount,
+    Step,
+    Worker,
+)
+from apps.rollbacks.models.stored_types import (
+    Finding,
+    Indicator,
+    ReleaseBaseline,
+    StepBaseline,
+    StoredBuild,
+    StoredChange,
+    StoredCheckStatus,
+    StoredComparison,
+    StoredEffect,
+    StoredHold,
+    StoredRecentChanges,
+)

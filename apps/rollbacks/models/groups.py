@@ -8,12 +8,12 @@ from django.db import models
 from django.db.models import Exists, F, OuterRef, Q
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
-    from apps.accounts.permissions.actors import Principal
+    from apps.accounts.permissions import Principal
 
 
 class RollbackGroupQuerySet(models.QuerySet["RollbackGroup"]):

@@ -15,7 +15,7 @@ from django.db.models import Exists, Func, OuterRef, Q, Value
 from django.db.models.functions import Coalesce
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to
 from apps.core.ids import new_id
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.stored_types import (
@@ -42,8 +42,8 @@ from apps.rollbacks.states import (
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
-    from apps.accounts.permissions.actors import Principal
-    from apps.deployments.models.services import Environment
+    from apps.accounts.permissions import Principal
+    from apps.deployments.models import Environment
 
     T = TypeVar("T")
     JSONOf = models.JSONField[T, T]

@@ -1,1 +1,13 @@
 """What a run changed: its effects, lost data and commits."""
+
+from apps.rollbacks.outcomes.changes import get_changes, summarize
+from apps.rollbacks.outcomes.commits.code_changes import find_code_changes, find_fetched_changes, get_code_changes
+from apps.rollbacks.outcomes.commits.queue import request_comparison
+from apps.rollbacks.outcomes.data_loss import (
+    alias_lost_data,
+    get_loss_window_start,
+    get_losses,
+    list_loss_statuses,
+    prefetch_loss_data,
+)
+from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects, prefetch_effects

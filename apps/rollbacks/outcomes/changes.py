@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 from django.db.models import TextChoices
 
-from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.playbooks.definition import MESSAGE_ROLES
 from apps.providers import registry
-from apps.rollbacks.models.runs import Attempt, Step
+from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
 from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepState
 

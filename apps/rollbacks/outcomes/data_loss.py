@@ -9,8 +9,8 @@ from typing import Any
 
 from django.db.models import Case, Exists, Func, OuterRef, Prefetch, Q, QuerySet, Subquery, TextField, Value, When
 
-from apps.playbooks.definition.playbook import MESSAGE_ROLES
-from apps.rollbacks.models.runs import Plan, Rollback, Step
+from apps.playbooks.definition import MESSAGE_ROLES
+from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.outcomes.changes import CHANGING_KINDS, Outcome, get_changes
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan

@@ -8,20 +8,18 @@ from dataclasses import replace
 from django.db.models import Prefetch, Q, prefetch_related_objects
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
-from apps.playbooks.definition.effects import EffectKind, Operation
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.tracking.host import get_hosting_connection
-from apps.rollbacks.models.runs import Rollback, Step
-from apps.rollbacks.models.stored_types import StoredEffect
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment
+from apps.playbooks.definition import EffectKind, Operation
+from apps.releases.identity import ReleaseIdentity
+from apps.releases.tracking import get_hosting_connection
+from apps.rollbacks.models import Rollback, Step, StoredEffect
 from apps.rollbacks.outcomes.changes import Outcome, get_step_change, is_marked_done
 from apps.rollbacks.outcomes.commits.builds import find_build, is_built_by
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import derive_effects, list_switch_steps
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, StepState
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 
 DEPLOYING_OPERATIONS = (Operation.SHIP_BUILD, Operation.REVERT_PULL_REQUEST)
 

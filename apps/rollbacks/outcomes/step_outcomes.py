@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from apps.providers import registry
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
 from apps.rollbacks.states import (
     APPLIED_STATES,

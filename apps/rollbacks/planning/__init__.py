@@ -1,0 +1,48 @@
+from apps.rollbacks.planning.applicable_steps import get_reverted_changes
+from apps.rollbacks.planning.approval_rules import (
+    build_unsaved_request,
+    get_approval_blockers,
+    list_operator_roles,
+    predict_start_policy,
+    predict_step_policies,
+)
+from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps, register_mention_resolver
+from apps.rollbacks.planning.available_playbooks import (
+    PlaybookOptions,
+    list_available,
+    list_with_missing_roles,
+    select_default_playbook,
+    select_only_applicable,
+    select_playbook_for_release,
+)
+from apps.rollbacks.planning.backup_choices import BackupListing
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.effect_types import Effect, EffectOutcome, Effects
+from apps.rollbacks.planning.effects import format_moment, needs_target, switches_release
+from apps.rollbacks.planning.errors import StepRejectedError
+from apps.rollbacks.planning.formatting import as_sentence, list_step_losses
+from apps.rollbacks.planning.plan_types import ApprovalTerms, StepSpec, load_plan
+from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal, run_checks
+from apps.rollbacks.planning.production_reach import (
+    get_production_roles,
+    list_changing_steps,
+    predict_targets,
+    would_change,
+)
+from apps.rollbacks.planning.provider_state import is_access_failure
+from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.rollbacks.planning.recent_changes import (
+    RecentChanges,
+    SuggestedAction,
+    Suggestion,
+    find_suggestion_finding,
+    list_recent_changes,
+    may_be_default,
+    require_matching_default,
+)
+from apps.rollbacks.planning.remarks import list_joint_remarks, list_remarks
+from apps.rollbacks.planning.schema_changes import describe_read_time
+from apps.rollbacks.planning.schema_compatibility import ADDITIVE, SchemaVerdict, assess_live_release, assess_target
+from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
+from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW
+from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps

@@ -7,10 +7,17 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPTIONS, Condition
-from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep, Step
+from apps.deployments.models import Deployment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import (
+    CONNECTED_PREFIX,
+    FACT_DESCRIPTIONS,
+    ActionStep,
+    Condition,
+    Definition,
+    HumanStep,
+    Step,
+)
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, StepSpec
 from apps.rollbacks.planning.schema_compatibility import AppliedMigration

@@ -11,40 +11,46 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
-from apps.accounts.permissions.checks import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.baseline.entries import list_rule_versions
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import get_effective_terms
-from apps.approvals.requests import lifecycle, satisfiability
-from apps.approvals.rules.evaluation import (
+from apps.approvals.requests import StaleRequestError, list_approval_blockers, void_request
+from apps.approvals.rules import (
+    DATA_LOSS,
+    DESTRUCTIVE,
+    INCIDENT_IMPACTS,
+    ApprovalRequirement,
     ApprovalTerms,
+    Assessment,
     PolicyDecision,
+    Situation,
     SubjectPolicy,
     evaluate_situation,
     evaluate_situations,
+    expand_slots,
+    explain_self_approval_cooldown,
+    get_environment_scopes,
+    satisfies,
 )
-from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
-from apps.approvals.rules.precedence import satisfies
-from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
-from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
-from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, INCIDENT_IMPACTS
 from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Environment
-from apps.deployments.production.account_usage import list_reached_environments
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.approval_rule import (
+from apps.deployments.models import Environment
+from apps.deployments.production import list_reached_environments
+from apps.incidents.models import Incident
+from apps.playbooks.definition import (
+    Definition,
+    GateStep,
+    Step,
     build_playbook_rule,
     build_rule,
+    get_installed_catalogue,
     get_playbook_impacts,
     get_step_impacts,
 )
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import Definition, GateStep, Step
 from apps.playbooks.library import get_definition
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
     build_condition_facts,
@@ -334,7 +340,7 @@ def get_approval_blockers(
     """Return why the start, and the first such step, could never get enough approvals. Each is "" if it could."""
     step_terms = get_step_terms(steps)
     unsaved = build_requests_for_terms(environment, requester, [policy_decision.as_plan(), *step_terms.values()])
-    reasons = satisfiability.list_approval_blockers(unsaved, PROPOSE, "propose")
+    reasons = list_approval_blockers(unsaved, PROPOSE, "propose")
     # A sole operator cannot approve their own runs for a while after another approver is removed.
     cooldown_notice = explain_self_approval_cooldown(environment.organisation_id) if any(reasons) else ""
     start_blocker, *step_reasons = (reason and f"{reason} {cooldown_notice}".strip() for reason in reasons)
@@ -412,7 +418,7 @@ def get_outdated_reason(rollback: Rollback) -> str:
 def require_current_policy(rollback: Rollback) -> None:
     """Reject the vote as stale if a new or reassessed incident has changed the required approvers."""
     if reason := get_outdated_reason(rollback):
-        raise lifecycle.StaleRequestError(
+        raise StaleRequestError(
             f"{reason}. Your approval was not recorded. Update the plan and approve again.",
             plan_hash=rollback.plan_hash,
         )
@@ -434,5 +440,5 @@ def withdraw_outdated() -> int:
 def _withdraw_if_outdated(rollback: Rollback) -> bool:
     reason = get_outdated_reason(rollback)
     if reason:
-        lifecycle.void_request(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
+        void_request(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
     return bool(reason)

@@ -13,11 +13,11 @@ from django.conf import settings
 from django.utils import timezone
 
 from apps.core.hooks import RequiredHook
-from apps.playbooks.definition.placeholders import substitute
+from apps.playbooks.definition import substitute
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import load_config
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.plan_types import StepKind, StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
 from apps.rollbacks.states import NO_EFFECT_STATES
@@ -140,14 +140,14 @@ class PlannedStep:
         accepted_version = rollback.accepted_versions.get(planned["id"])
         if connection.version not in (planned["version"], accepted_version):
             raise CredentialsReplacedError(connection.name)
-        return credentials.load_config(connection)
+        return load_config(connection)
 
     def get_read_access(self, owner: OrganisationRow) -> ConnectionConfig:
         """Return the current connection config in the owner's organisation, for read-only use.
 
         Raises `Connection.DoesNotExist` if the connection was deleted.
         """
-        return credentials.load_config(self._get_connection(owner))
+        return load_config(self._get_connection(owner))
 
     def _get_connection(self, owner: OrganisationRow) -> Connection:
         return Connection.objects.get(pk=self.spec["connection"]["id"], organisation_id=owner.organisation_id)

@@ -4,16 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Deployment
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.approval_rule import get_playbook_impacts
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import DataLoss
+from apps.deployments.models import ROLES, Deployment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import DataLoss, Definition, can_run_in, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 from apps.rollbacks.planning.effects import needs_target

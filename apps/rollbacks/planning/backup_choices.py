@@ -6,11 +6,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.deployments.models import Environment
+from apps.playbooks.definition import ActionStep, Definition
 from apps.providers import registry
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.backups import Backup, SupportsBackups
 from rollback_portal.sdk.contract import ProviderError
@@ -62,7 +61,7 @@ def fetch_listings(environment: Environment, parameters: Sequence[BackupParamete
         if parameter.action not in {provider_action.name for provider_action in provider.actions}:
             continue
         try:
-            backups = provider.backups(credentials.load_config(binding.connection))
+            backups = provider.backups(load_config(binding.connection))
         except (ProviderError, DecryptionError, EncryptionKeysError) as error:
             listings.append(BackupListing(parameter.input_name, binding.connection, problem=str(error)))
         else:

@@ -12,19 +12,30 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
-from apps.approvals.rules.matching import Assessment, Situation, get_environment_scopes
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.impact import affected
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
-from apps.playbooks.definition.effects import EffectKind, may_revert_code, predict_kinds
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import to_placeholder_values
+from apps.approvals.rules import (
+    Assessment,
+    PolicyDecision,
+    Situation,
+    evaluate_automatic_action,
+    evaluate_situation,
+    get_environment_scopes,
+)
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.impact import describe_affected
+from apps.incidents.models import Incident
+from apps.playbooks.definition import (
+    Definition,
+    EffectKind,
+    build_playbook_rule,
+    get_step_impacts,
+    may_revert_code,
+    predict_kinds,
+)
+from apps.playbooks.file_format import to_placeholder_values
 from apps.playbooks.models import Revision
-from apps.releases.tracking.variable_snapshots import diff_snapshots
+from apps.releases.tracking import diff_snapshots
 from apps.releases.verdicts import get_verdict
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges
 from apps.rollbacks.planning.approval_rules import add_playbook_approvers, assign_step_approvers
@@ -309,7 +320,7 @@ def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, object]
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
         "incident.summary": summary,
-        "incident.affected": affected.describe_affected(incident),
+        "incident.affected": describe_affected(incident),
         "incident.url": settings.BASE_URL + incident.get_absolute_url(),
         "service.slug": proposal_input.environment.service.slug,
         "service.name": proposal_input.environment.service.name,

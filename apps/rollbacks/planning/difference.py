@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Mapping
 
 from apps.approvals.outdated_requests import get_effective_terms
-from apps.rollbacks.models.runs import Plan
+from apps.rollbacks.models import Plan
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 

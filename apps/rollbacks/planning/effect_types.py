@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from django.db.models import TextChoices
 
-from apps.playbooks.definition.effects import EffectKind, Operation
+from apps.playbooks.definition import EffectKind, Operation
 
 
 class EffectOutcome(TextChoices):

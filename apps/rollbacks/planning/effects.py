@@ -10,18 +10,17 @@ from datetime import datetime, tzinfo
 
 from django.template.defaultfilters import pluralize
 
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.services import Environment
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
-from apps.playbooks.definition.effects import (
+from apps.approvals.rules import join_names
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment
+from apps.playbooks.definition import (
+    Definition,
     Operation,
     StepTraits,
     classify_steps,
     predict_operations,
     refers_to_target,
 )
-from apps.playbooks.definition.playbook import Definition
-from apps.releases.tracking.host import get_hosting_connection
+from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION

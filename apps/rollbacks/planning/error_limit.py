@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.metrics import ERROR_RATE_CHECK, METRIC_ROLES
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import Check, CheckStep, Definition, HumanStep, Stage, Step
+from apps.playbooks.definition import Check, CheckStep, Definition, HumanStep, Stage, Step, get_installed_catalogue
 from apps.rollbacks.planning.production_reach import list_changing_steps
 
 CHECK_TIMEOUT_SECONDS = 120  # new instances start slowly and may fail at first

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 
-from apps.approvals.rules.slots import format_approvers
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.playbooks.definition.effects import DATA_ROLES
-from apps.playbooks.printing.elements import instructions_to_text
+from apps.approvals.rules import format_approvers
+from apps.deployments.models import NOTIFICATION_ROLES
+from apps.playbooks.definition import DATA_ROLES
+from apps.playbooks.printing import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps

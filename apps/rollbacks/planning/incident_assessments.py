@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.approvals.rules.matching import Assessment, is_production
-from apps.deployments.models.services import Environment
-from apps.deployments.production.account_usage import list_production_environment_ids
-from apps.incidents.impact.reassessments import list_account_ids
-from apps.incidents.models.incidents import Incident, RetainedAssessment
+from apps.approvals.rules import Assessment, is_production
+from apps.deployments.models import Environment
+from apps.deployments.production import list_production_environment_ids
+from apps.incidents.impact import list_account_ids
+from apps.incidents.models import Incident, RetainedAssessment
 
 
 def list_assessments(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.linter.messages import NO_USER_DATA_ROLES
+from apps.playbooks.definition import Definition
+from apps.playbooks.linter import NO_USER_DATA_ROLES
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import StepSpec
 from rollback_portal.sdk.contract import Risk

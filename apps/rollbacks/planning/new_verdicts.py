@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from apps.deployments.models.services import Deployment
-from apps.releases.targets.eligibility import TargetStatus, annotate_eligibility, get_eligibility
+from apps.deployments.models import Deployment
+from apps.releases.targets import TargetStatus, annotate_eligibility, get_eligibility
 from apps.releases.verdicts import KNOWN_BAD, Verdict, get_release_verdicts
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from django.utils.text import capfirst, get_text_list
 
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import NextActionSpec, StepSpec
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 

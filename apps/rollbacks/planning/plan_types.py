@@ -12,8 +12,8 @@ from typing import Literal, NotRequired, cast
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
-from apps.approvals.rules.evaluation import ApprovalTerms
-from apps.rollbacks.models.runs import Rollback
+from apps.approvals.rules import ApprovalTerms
+from apps.rollbacks.models import Rollback
 
 StepKind = Literal["action", "check", "human", "gate"]
 

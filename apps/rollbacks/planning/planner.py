@@ -10,12 +10,10 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.playbooks.definition.effects import may_revert_code
-from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, Step
-from apps.rollbacks.models.stored_types import Finding
+from apps.deployments.models import Environment
+from apps.incidents.impact import focus_on_environment
+from apps.playbooks.definition import ActionStep, CheckStep, Step, iter_nested_names, may_revert_code
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
 from apps.rollbacks.planning.builder import (
@@ -128,7 +126,7 @@ def select_steps(proposal_input: ProposalInput) -> PlanOutline:
         verdict = assess_target(target, previous)
         migrations = verdict.migrations
     reverted = get_reverted_changes(previous, target)
-    incident = scope.focus_on_environment(proposal_input.incident, environment)
+    incident = focus_on_environment(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(incident, previous, proposal_input.inputs, migrations, reverted)
 
     unknown_names = proposal_input.unknown_names

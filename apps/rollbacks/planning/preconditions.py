@@ -16,10 +16,10 @@ from django.db import connections
 
 from apps.checks.url_checks import run_check
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.playbook import MESSAGE_ROLES
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.models.stored_types import Finding
+from apps.deployments.models import Environment
+from apps.playbooks.definition import MESSAGE_ROLES
+from apps.providers.connections import DecryptionError, EncryptionKeysError
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec

@@ -4,19 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from apps.accounts.permissions.visibility import NO_VISIBILITY
-from apps.approvals.rules.matching import ChangeTarget, EnvironmentScope, is_production
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import NO_VISIBILITY
+from apps.approvals.rules import ChangeTarget, EnvironmentScope, is_production, join_names
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, ROLES
-from apps.deployments.models.services import Environment
-from apps.deployments.production.account_usage import (
-    AccountUse,
-    get_roles_reaching_production,
-    list_reached_environments,
-)
-from apps.playbooks.definition.catalogue import Catalogue
-from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.deployments.models import NOTIFICATION_ROLES, ROLES, Environment
+from apps.deployments.production import AccountUse, get_roles_reaching_production, list_reached_environments
+from apps.playbooks.definition import ActionStep, Catalogue, Definition
 from apps.rollbacks.planning.plan_types import StepSpec
 from rollback_portal.sdk.contract import Risk
 

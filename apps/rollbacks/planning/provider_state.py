@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from django.db import connections
 
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.next_actions import serialize_consequences
 from apps.rollbacks.planning.plan_types import PreviewSpec, StepSpec

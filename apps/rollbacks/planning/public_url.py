@@ -5,9 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import CheckStep, Definition, Step
+from apps.deployments.models import Environment
+from apps.playbooks.definition import CheckStep, Definition, Step, iter_nested_names
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 
 

@@ -12,10 +12,8 @@ from dataclasses import asdict, dataclass
 from apps.accounts.models import Person
 from apps.checks.allowed_queries import get_query_denial_reason
 from apps.checks.manual_checks import record_check_request
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import Definition, Input
-from apps.playbooks.definition.vocabulary import InputKind
+from apps.deployments.models import Environment
+from apps.playbooks.definition import Definition, Input, InputKind, iter_nested_names
 from apps.providers.models import Connection
 from apps.providers.permissions import may_ask
 from apps.rollbacks.planning.plan_types import StepSpec

@@ -13,17 +13,15 @@ from apps.core.exceptions import InvalidInputError
 from apps.databases.baselines import POST_DEPLOY_WINDOW
 from apps.databases.evidence import Database, list_databases
 from apps.databases.observed_changes import ObservedChange, list_observed_changes
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.models.verification import VerificationState
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
 from apps.health.models import ReleaseObservation
-from apps.incidents.causes.suspects import MAX_SUSPECT_AGE, Suspect
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import rank_suspects
+from apps.incidents.causes import MAX_SUSPECT_AGE, Suspect
+from apps.incidents.models import Incident
+from apps.incidents.page import rank_suspects
 from apps.releases.dependencies import DependencyFailure, list_failures
-from apps.releases.tracking.configuration import DeploymentChange, compare_deployments
+from apps.releases.tracking import DeploymentChange, compare_deployments
 from apps.rollbacks import events
-from apps.rollbacks.models.stored_types import Finding, StoredChange, StoredRecentChanges
+from apps.rollbacks.models import Finding, StoredChange, StoredRecentChanges
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import assess_live_release
 from apps.timeline.models import Event

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.playbook import ActionStep, Step
-from apps.playbooks.definition.vocabulary import OnFailure
+from apps.deployments.models import Environment
+from apps.playbooks.definition import ActionStep, OnFailure, Step
 from apps.providers import registry
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 from rollback_portal.sdk.aliases import get_standard_name

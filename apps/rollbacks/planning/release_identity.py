@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.rollbacks.planning.provider_state import PartReading
 
 IDENTITY_PARAMETERS = ("immutable_id", "image_digest")  # named after the fields of `Deployment`

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import Fact
-from apps.releases.targets.eligibility import TargetStatus
-from apps.rollbacks.models.runs import Plan, Rollback
-from apps.rollbacks.models.stored_types import Finding
+from apps.approvals.requests import Fact
+from apps.releases.targets import TargetStatus
+from apps.rollbacks.models import Finding, Plan, Rollback
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE

@@ -7,10 +7,8 @@ from dataclasses import replace
 
 from apps.core.exceptions import InvalidInputError
 from apps.databases.sources import get_database_key
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.placeholders import escape_braces
-from apps.playbooks.definition.playbook import ActionStep, Definition, Step
+from apps.deployments.models import Environment
+from apps.playbooks.definition import ActionStep, Definition, Step, escape_braces, get_installed_catalogue
 from apps.providers import registry
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict

@@ -7,14 +7,14 @@ from dataclasses import dataclass
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
-from apps.accounts.permissions.checks import may
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import may
+from apps.approvals.rules import join_names
 from apps.core.exceptions import PermissionResult, deny
-from apps.people.users.duplicate_accounts import get_cached_duplicates
+from apps.people.users import get_cached_duplicates
 from apps.providers import events
-from apps.providers.connections.credentials import get_withheld_reason
+from apps.providers.connections import get_withheld_reason
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.timeline.models import Event
 

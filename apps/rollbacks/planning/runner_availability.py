@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runner_environments import get_denial
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
 
 FINDING_CODE = "runner_unavailable"

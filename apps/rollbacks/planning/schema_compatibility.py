@@ -17,15 +17,19 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.approvals.rules.slots import join_names
+from apps.approvals.rules import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence, load_evidence
-from apps.deployments.models.services import Deployment, Environment
-from apps.playbooks.definition.approval_rule import is_restore
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.placeholders import escape_braces
-from apps.playbooks.definition.playbook import ActionStep, Definition
-from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind
-from apps.rollbacks.models.stored_types import Finding
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition import (
+    ActionStep,
+    Definition,
+    OnFailure,
+    PlaybookKind,
+    escape_braces,
+    get_installed_catalogue,
+    is_restore,
+)
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names

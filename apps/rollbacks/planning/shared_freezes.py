@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apps.accounts.permissions.visibility import Visibility
-from apps.deployments.freezes.shared_accounts import find_blocks_in_environment
-from apps.deployments.models.services import FreezeSwitch
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.accounts.permissions import Visibility
+from apps.deployments.freezes import find_blocks_in_environment
+from apps.deployments.models import FreezeSwitch
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 
 

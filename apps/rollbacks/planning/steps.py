@@ -10,21 +10,26 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.connection_roles import READ_ONLY_ROLES
-from apps.deployments.models.services import Environment
+from apps.deployments.models import READ_ONLY_ROLES, Environment
 from apps.deployments.validation import PUBLIC_PORTS
-from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS
-from apps.playbooks.definition.effects import RELEASING_ROLES
-from apps.playbooks.definition.placeholders import (
+from apps.playbooks.definition import (
+    DEFAULT_CHECK_SECONDS,
+    DEFAULT_MANUAL_SECONDS,
     PLACEHOLDER_LABELS,
+    RELEASING_ROLES,
+    ActionStep,
+    CheckStep,
+    GateStep,
+    HumanStep,
     MissingPlaceholderError,
+    OnFailure,
+    Stage,
+    Step,
     iter_nested_names,
     substitute,
 )
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, GateStep, HumanStep, Stage, Step
-from apps.playbooks.definition.vocabulary import OnFailure
 from apps.providers import registry
-from apps.providers.connections import credentials
+from apps.providers.connections import build_config, get_withheld_reason, load_config
 from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.rollbacks.planning.error_limit import MIN_HOLD_SECONDS
@@ -151,7 +156,7 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
     check = step.check
     connection = _require_connection(check.role, context)
     # Credentials are withheld if the connection's destination has changed. Only an optional check is still planned.
-    withheld_reason = credentials.get_withheld_reason(connection)
+    withheld_reason = get_withheld_reason(connection)
     if withheld_reason and step.on_failure != OnFailure.CONTINUE:
         if base["position"] == FOLLOW_UP_POSITION:  # a post-rollback check has no step number for the error to cite
             raise context.build_error(withheld_reason, "credentials_withheld")
@@ -235,11 +240,11 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
 
     is_optional = step.on_failure == OnFailure.CONTINUE and action.risk is not Risk.DESTRUCTIVE
     # Stored credentials are blocked ("withheld") if the connection's destination has changed since they were saved.
-    withheld_reason = credentials.get_withheld_reason(connection)
+    withheld_reason = get_withheld_reason(connection)
     if not withheld_reason:
         access = _load_config(connection, base["position"])
     elif is_optional:  # plan the step without credentials, and skip its readings
-        access = credentials.build_config(connection, {})
+        access = build_config(connection, {})
     else:
         raise _build_credentials_error(connection, base["position"], withheld_reason, code="credentials_withheld")
 
@@ -299,7 +304,7 @@ def _build_action_spec(
 
 def _load_config(connection: Connection, position: int) -> ConnectionConfig:
     try:
-        return credentials.load_config(connection)
+        return load_config(connection)
     except (DecryptionError, EncryptionKeysError) as error:
         raise _build_credentials_error(connection, position, str(error), code="credentials_unreadable") from error
 

@@ -9,18 +9,18 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.configuration import format_variables
-from apps.deployments.models.images import ImageState
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, ImageState, format_variables
 from apps.deployments.permissions import get_release_visibility
-from apps.releases.targets import candidates
-from apps.releases.targets.eligibility import VERDICT_STATUSES, get_eligibility
-from apps.releases.targets.staleness import describe_staleness
-from apps.releases.tracking.configuration import compare_deployments
-from apps.releases.tracking.host import fetch_host_report
-from apps.releases.tracking.live_status import get_live_status
+from apps.releases.targets import (
+    VERDICT_STATUSES,
+    check_availability,
+    describe_staleness,
+    describe_verdict,
+    get_eligibility,
+)
+from apps.releases.tracking import compare_deployments, fetch_host_report, get_live_status
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
-from apps.rollbacks.models.stored_types import Finding
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
@@ -34,7 +34,7 @@ def require_available_target(
     switches_traffic = any(step.get("serves_traffic") for step in steps)
     if kind != "rollback" or not switches_traffic:  # a roll-forward's target may not be built yet
         return
-    usable, explanation = candidates.check_availability(target, fetch_host_report(environment))
+    usable, explanation = check_availability(target, fetch_host_report(environment))
     if usable is False:  # None means unknown
         raise InvalidInputError(
             f"{target.version} is no longer available. {explanation} No approval was requested and nothing was "
@@ -160,4 +160,4 @@ def _describe_target(environment: Environment, target: Deployment, previous: Dep
 
 
 def _describe_verdict(target: Deployment, verdict: Verdict, requester: Person) -> str:
-    return candidates.describe_verdict(target, verdict.redact(get_release_visibility(requester)))
+    return describe_verdict(target, verdict.redact(get_release_visibility(requester)))

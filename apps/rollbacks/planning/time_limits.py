@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
-from apps.rollbacks.models.stored_types import Finding
+from apps.playbooks.file_format import MAX_STEP_SECONDS
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
 from rollback_portal.sdk.contract import Action, ResolvedParameters
 from rollback_portal.sdk.durations import format_duration

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import tzinfo
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.approvals.rules.slots import join_names
-from apps.deployments.models.services import Environment
-from apps.rollbacks.models.runs import Rollback
+from apps.approvals.rules import join_names
+from apps.deployments.models import Environment
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.effect_types import WORDING
 from apps.rollbacks.planning.effects import derive_effects
 from apps.rollbacks.planning.plan_types import PlanDocument

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models.connection_roles import NOTIFICATION_ROLES
-from apps.deployments.models.services import Environment
-from apps.playbooks.definition.playbook import ActionStep, Definition, Step
-from apps.playbooks.definition.vocabulary import OnFailure
+from apps.deployments.models import NOTIFICATION_ROLES, Environment
+from apps.playbooks.definition import ActionStep, Definition, OnFailure, Step
 from apps.providers import registry
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
 from apps.rollbacks.planning.production_reach import GENERIC_HTTP_PROVIDER

@@ -1,0 +1,2 @@
+from apps.rollbacks.progress.chart import ChartData, build_chart
+from apps.rollbacks.progress.pending_cleanup import list_active_toggles

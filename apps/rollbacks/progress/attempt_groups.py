@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby
 
-from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.models import Attempt
 from apps.rollbacks.outcomes.step_outcomes import format_ranges
 from apps.rollbacks.states import AttemptState
 

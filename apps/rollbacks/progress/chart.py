@@ -9,16 +9,22 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
-from apps.health.samples.readings import Point, Readings, exceeds_threshold, get_error_rate_series, get_readings
-from apps.health.samples.source_changes import get_error_threshold_at
+from apps.deployments.models import Deployment
+from apps.health.samples import (
+    Point,
+    Readings,
+    exceeds_threshold,
+    get_error_rate_series,
+    get_error_threshold_at,
+    get_readings,
+)
 from apps.incidents import events as incident_events
-from apps.incidents.causes.suspects import get_go_live
+from apps.incidents.causes import get_go_live
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.effects import EffectKind, Operation
+from apps.incidents.models import Incident
+from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks import events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.event_kinds import EventKind

@@ -9,10 +9,8 @@ from statistics import median
 from typing import NamedTuple
 from uuid import UUID
 
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.durations import estimate_step_seconds
-from apps.playbooks.definition.playbook import Definition
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.playbooks.definition import Definition, estimate_step_seconds, get_installed_catalogue
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState, StepState
 
 STALLED_STATES = frozenset({RollbackState.PAUSED, RollbackState.NEEDS_OPERATOR, RollbackState.CANCELLING})

@@ -9,7 +9,7 @@ from typing import Any
 
 from apps.rollbacks.engine import scheduler
 from apps.rollbacks.lease.snapshot import StepSnapshot, build_snapshot
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import StepState

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from apps.rollbacks.environment_queue import is_only_monitoring, list_runs_ahead
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.forecast import estimate_recovery_at
 from apps.rollbacks.states import RollbackState
 

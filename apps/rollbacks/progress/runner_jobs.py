@@ -10,8 +10,8 @@ from functools import cached_property
 from django.utils import timezone
 
 from apps.providers import registry
-from apps.providers.runners.summaries import JobSummary, get_visible_jobs
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.providers.runners import JobSummary, get_visible_jobs
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.runner_availability import UnavailableRunner, list_unavailable_runners
 from apps.rollbacks.states import FINAL_STATES, AttemptState

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from apps.rollbacks.models.runs import FollowUpStage, Rollback
-from apps.rollbacks.models.stored_types import StoredCheckStatus
+from apps.rollbacks.models import FollowUpStage, Rollback, StoredCheckStatus
 from apps.rollbacks.states import RollbackState, StageState
 
 PENDING_STAGE_STATES = frozenset({StageState.WAITING, StageState.ASKING})

@@ -9,8 +9,8 @@ from django.utils.text import capfirst
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.approvals.views.request_card import CARD_PREFETCHES, build_card, build_preview_card
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.approvals.views import CARD_PREFETCHES, build_card, build_preview_card
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import build_requests_for_terms, get_step_terms
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import FINAL_STATES, StepApprovalState

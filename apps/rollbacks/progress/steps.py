@@ -12,10 +12,10 @@ from django.db.models import F, Window
 from django.db.models.functions import RowNumber
 from django.urls import reverse
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers import registry
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
-from apps.rollbacks.models.runs import Attempt, LogLine, Rollback, Step
+from apps.providers.connections import DecryptionError, EncryptionKeysError
+from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.outcomes.changes import Outcome, get_step_change, has_run, is_marked_done
 from apps.rollbacks.outcomes.step_outcomes import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.planning.approved_plan import PlannedStep

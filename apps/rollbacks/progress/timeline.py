@@ -13,11 +13,11 @@ from typing import Any
 from django.db.models import Func, Q, TextField
 from django.db.models.functions import Cast
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.incidents.events import DECLARED, NOTE_ADDED
-from apps.incidents.page.timeline import build_entry
+from apps.incidents.page import build_entry
 from apps.rollbacks import events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.progress.steps import format_with_versions
 from apps.timeline.models import Event

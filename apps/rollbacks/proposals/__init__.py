@@ -1,1 +1,21 @@
 """Proposes a rollback, and declares its incident if there is none."""
+
+from apps.rollbacks.proposals.declaration import (
+    SourceAlert,
+    get_default_severity,
+    get_proposal_url,
+    is_declared,
+    select_incident,
+)
+from apps.rollbacks.proposals.proposing import (
+    PreparedProposal,
+    build_input,
+    get_definition,
+    prepare,
+    prepare_replan,
+    propose,
+    propose_deduplicated,
+    replan,
+    require_approvable,
+    select_target,
+)

@@ -18,9 +18,9 @@ from django.utils.text import Truncator
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident, Severity
+from apps.deployments.models import Deployment, Environment
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident, Severity
 
 MAX_TITLE_LENGTH = 200
 
@@ -65,7 +65,7 @@ def get_default_severity(environment: Environment) -> Severity:
 def select_incident(environments: Sequence[Environment], *, by: Person, alert: SourceAlert | None = None) -> Incident:
     """Return the most severe open incident of the environments, or else a new one that is not saved yet."""
     # Read the next number before searching. If a concurrent declaration takes it, `declare` sees that and fails.
-    number = operations.get_next_number(by.organisation)
+    number = lifecycle.get_next_number(by.organisation)
     # The incident decides who approves a change to production, so prefer those environments.
     environments = [environment for environment in environments if environment.is_production] or environments
     open_incidents = Incident.objects.active().affecting_any(environments).filter(drill__isnull=True).visible_to(by)
@@ -83,7 +83,7 @@ def declare(unsaved: Incident, *, by: Person) -> Incident:
 
     Raises `ConcurrentDeclarationError`, which must roll that transaction back, `ForbiddenError` or `InvalidInputError`.
     """
-    incident = operations.declare(
+    incident = lifecycle.declare(
         by.organisation,
         by=by,
         incident_id=unsaved.pk,

@@ -18,26 +18,24 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.vote_consumption import translate_vote_errors
+from apps.approvals.requests import request_approval, translate_vote_errors, void_request
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.archive_guard import require_active
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.drill_dates import can_run_in
-from apps.playbooks.file_format.inputs import validate_inputs
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import require_active
+from apps.incidents.impact import add_environments, focus_on_environment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import can_run_in
+from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.releases.targets.candidates import resolve_target
-from apps.releases.tracking import host_polling
+from apps.releases.targets import resolve_target
+from apps.releases.tracking import poll_host_now
 from apps.rollbacks import checklists, events, paused_runs, permissions
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Plan, Rollback, Step
+from apps.rollbacks.models import Plan, Rollback, RollbackGroup, Step
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.effects import needs_target
@@ -112,7 +110,7 @@ def prepare(
     )
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
-        recent_changes = list_recent_changes(scope.focus_on_environment(incident, environment))
+        recent_changes = list_recent_changes(focus_on_environment(incident, environment))
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
@@ -217,7 +215,7 @@ def propose(
     requester = proposal_input.requester
     require_active(proposal_input.environment)
     require_current_decision(draft.policy_decision, requester.organisation)
-    scope.add_environments(incident, [proposal_input.environment], by=SYSTEM if proposal_input.automatic else requester)
+    add_environments(incident, [proposal_input.environment], by=SYSTEM if proposal_input.automatic else requester)
 
     stored_plan = _store_plan(proposal_input, draft)
     title = _build_title(proposal_input, draft)
@@ -328,7 +326,7 @@ def replan(
     _require_can_replan(rollback, requester)
 
     title = _build_title(proposal_input, draft)
-    lifecycle.void_request(rollback.approval_request, by=requester, reason="the plan was updated")
+    void_request(rollback.approval_request, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
     # No `causes` are passed, so the people who triggered an automatic proposal may approve the new plan.
     rollback.approval_request = _request_approval(
@@ -366,7 +364,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         raise ApplicationError(
             f"{bad_target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state
         )
-    environment = host_polling.poll_host_now(rollback.environment)  # refreshes which release is live
+    environment = poll_host_now(rollback.environment)  # refreshes which release is live
     plan = load_plan(rollback)
     return prepare(
         rollback.incident,
@@ -433,7 +431,7 @@ def _request_approval(
 
     `causes` maps the people who triggered an automatic proposal to what they did. They cannot be its only approvers.
     """
-    return lifecycle.request_approval(
+    return request_approval(
         organisation=proposal_input.requester.organisation,
         kind=START_APPROVAL_KIND,
         title=title,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
-from apps.playbooks.definition.effects import EffectKind
-from apps.rollbacks.models.runs import Rollback
+from apps.playbooks.definition import EffectKind
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.builds import get_build_details
 from apps.rollbacks.outcomes.effects import get_planned_effects
 

@@ -7,7 +7,7 @@ from django import template
 from apps.core.exceptions import ForbiddenError, NotFoundError
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.groups.views.pages import build_panel_context, get_progress_or_404
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.views.panel import PanelOptions, read_submitted_ballot
 
 register = template.Library()

@@ -7,7 +7,7 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Service
+from apps.deployments.models import Service
 from apps.rollbacks.dependents import Dependent, list_dependents
 from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
 

@@ -6,7 +6,7 @@ from django import template
 
 from apps.core.exceptions import ForbiddenError, NotFoundError
 from apps.incidents.duplicates import get_survivor
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.views.panel import PanelOptions, build_panel_context, read_submitted_ballot
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 

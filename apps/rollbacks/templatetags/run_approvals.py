@@ -5,9 +5,9 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.web.requests import Request

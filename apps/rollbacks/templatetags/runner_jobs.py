@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 from django import template
 
-from apps.providers.runners.summaries import JobSummary
-from apps.rollbacks.models.runs import Attempt
+from apps.providers.runners import JobSummary
+from apps.rollbacks.models import Attempt
 
 register = template.Library()
 UUID_PATTERN = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")

@@ -7,8 +7,8 @@ from uuid import UUID
 
 from django import template
 
-from apps.deployments.models.services import Environment
-from apps.releases.views.service_page import HistoryRow
+from apps.deployments.models import Environment
+from apps.releases.views import HistoryRow
 from apps.rollbacks.planning.schema_compatibility import assess_targets
 
 register = template.Library()

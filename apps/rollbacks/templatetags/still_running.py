@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django import template
 
-from apps.incidents.models.incidents import Incident
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.views.still_running import build_context
 
 register = template.Library()

@@ -17,21 +17,16 @@ from django.db.models.functions import Cast, Coalesce, Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.history import LivePeriod
-from apps.deployments.models.monitoring import MONITORING_SOURCE
-from apps.deployments.models.services import Environment
-from apps.deployments.models.verification import VerificationState
-from apps.deployments.services.locks import lock_environment
+from apps.deployments.models import MONITORING_SOURCE, Environment, LivePeriod, VerificationState
+from apps.deployments.services import lock_environment
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
-from apps.health.samples import rounds
-from apps.health.samples.series import SeriesKey, group_by_series
-from apps.health.samples.source_changes import find_last_change
+from apps.health.samples import SeriesKey, filter_measured, find_last_change, group_by_series, to_samples
 from apps.releases.dependencies import list_failures
-from apps.releases.tracking.live_release import withdraw_rollback_marks
-from apps.releases.verification.observations import list_regressed_series
+from apps.releases.tracking import withdraw_rollback_marks
+from apps.releases.verification import list_regressed_series
 from apps.rollbacks import events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, get_events_about
@@ -171,7 +166,7 @@ def _check_paths(
     environment: Environment, since: datetime, until: datetime, min_failed_rounds: int = MIN_FAILED_ROUNDS
 ) -> dict[SeriesKey, bool]:
     """Return whether each path that was measured in the period was failing."""
-    samples = rounds.to_samples(rounds.filter_measured(since, until).filter(environment=environment))
+    samples = to_samples(filter_measured(since, until).filter(environment=environment))
     is_failing_by_path = {}
     for path, series in group_by_series(samples).items():
         failure_counts = [sample.failures for sample in series if sample.failures]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.checks.url_checks import MIN_SAMPLE_SIZE, CheckResult, run_check
-from apps.health.samples.rounds import get_rollout_start, get_totals_before
-from apps.rollbacks.models.runs import Rollback
+from apps.health.samples import get_rollout_start, get_totals_before
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import CheckSpec
 
 NOISE_FACTOR = 1.5  # small samples give varying error rates

@@ -21,10 +21,9 @@ from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.playbooks.library import get_definition
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
-from apps.rollbacks.models.runs import FollowUpStage, Rollback
-from apps.rollbacks.models.stored_types import StoredCheckStatus
+from apps.rollbacks.models import FollowUpStage, Rollback, StoredCheckStatus
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.planning.plan_types import StageSpec
 from apps.rollbacks.states import StageState

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from apps.rollbacks.models.stored_types import StoredHold
+from apps.rollbacks.models import StoredHold
 
 POLLS_PER_HOLD = 30  # evenly spaced over the hold time
 

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 
-from apps.rollbacks.models.runs import Step
+from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.states import StepState
 from rollback_portal.sdk.check_support import unknown_result

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from django.utils import timezone
 
-from apps.rollbacks.models.stored_types import StepBaseline
+from apps.rollbacks.models import StepBaseline
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import measured_window, row_counts
 from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, Verification, VerificationStatus

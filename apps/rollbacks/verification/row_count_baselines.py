@@ -20,16 +20,13 @@ from django.db import connection, transaction
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import EnvironmentConnection
-from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import Check, CheckStep
+from apps.deployments.models import EnvironmentConnection
+from apps.playbooks.definition import Check, CheckStep, iter_nested_names
 from apps.playbooks.library import list_published
 from apps.providers import registry
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback, RowCount
-from apps.rollbacks.models.stored_types import ReleaseBaseline
+from apps.rollbacks.models import ReleaseBaseline, Rollback, RowCount
 from apps.rollbacks.planning.approved_plan import PlannedStep, hash_request
 from rollback_portal.sdk.capabilities.backups import SupportsHistoricalCounts
 from rollback_portal.sdk.check_support import unknown_result
@@ -174,6 +171,6 @@ def _count_and_store(claim: CountClaim) -> None:
 
 def _run_count(db_connection: Connection, call: ActionCall) -> CheckResult:
     try:
-        return registry.get_provider(db_connection.provider).run_check(credentials.load_config(db_connection), call)
+        return registry.get_provider(db_connection.provider).run_check(load_config(db_connection), call)
     except (DecryptionError, EncryptionKeysError) as error:
         return unknown_result(str(error))

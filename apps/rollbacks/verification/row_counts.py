@@ -15,15 +15,14 @@ from typing import Any
 
 from django.core.exceptions import ObjectDoesNotExist
 
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.models.stored_types import StepBaseline, StoredComparison
+from apps.rollbacks.models import Rollback, StepBaseline, StoredComparison
 from apps.rollbacks.transitions import record_run_event
 from apps.rollbacks.verification import row_count_baselines
-from apps.timeline.audit.batch import update
+from apps.timeline.audit import update
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult

@@ -23,35 +23,6 @@ from apps.rollbacks.views.pages import (
     worker_status_fragment,
 )
 from apps.rollbacks.views.panel import panel_fragment
-from apps.rollbacks.views.proposal import roll_forward
+from apps.rollbacks.views.proposal import new_rollback, roll_forward
 from apps.rollbacks.views.step import create_decision, readings_fragment, step_decision
-
-__all__ = [
-    "advice_fragment",
-    "advice_page",
-    "code_changes_fragment",
-    "code_changes_preview",
-    "create_approval",
-    "create_cancellation",
-    "create_choice",
-    "create_decision",
-    "create_pause",
-    "create_plan",
-    "create_resumption",
-    "dry_run_page",
-    "health_fragment",
-    "panel_fragment",
-    "plan_changes",
-    "plan_json",
-    "progress_fragments",
-    "readings_fragment",
-    "roll_forward",
-    "rollback_detail",
-    "rollback_list",
-    "rollback_log",
-    "rollback_stream",
-    "run_log",
-    "severity_suggestion",
-    "step_decision",
-    "worker_status_fragment",
-]
+from apps.rollbacks.views.still_running import list_still_running

@@ -13,19 +13,17 @@ from django.shortcuts import redirect, render
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.lifecycle import StaleRequestError
+from apps.approvals.requests import StaleRequestError
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import ReasonForm
-from apps.people.sign_in.inline_reauthentication import verify_inline_password
-from apps.rollbacks import commands
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Plan, Rollback
+from apps.people.sign_in import verify_inline_password
+from apps.rollbacks import commands, proposals
+from apps.rollbacks.models import Plan, Rollback, RollbackGroup
 from apps.rollbacks.planning.difference import compare_plans
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.views.forms import PlanVoteForm
 from apps.rollbacks.views.panel import build_page_context, get_return_url
 from apps.rollbacks.views.run_page import with_page_relations
@@ -141,8 +139,8 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     if rollback.group:
         return _redirect_to_group(request, rollback.group)
-    proposal_input, draft = proposing.prepare_replan(rollback, by=request.person)
-    replanned = proposing.replan(rollback, proposal_input, draft)
+    proposal_input, draft = proposals.prepare_replan(rollback, by=request.person)
+    replanned = proposals.replan(rollback, proposal_input, draft)
     messages.success(request, "Plan updated. Previous approvals were cleared.")
     return redirect(get_return_url(request, replanned))
 

@@ -12,14 +12,14 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.forms import clean_or_raise
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views import get_internal_incident
 from apps.playbooks.library import get_decision_matrix
-from apps.playbooks.matrix.matrix import filter_by_service
+from apps.playbooks.matrix import filter_by_service
 from apps.rollbacks.advice import decision_record
 from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy

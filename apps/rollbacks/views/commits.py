@@ -11,10 +11,10 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.exceptions import NotFoundError
-from apps.deployments.models.services import Deployment, Environment
-from apps.deployments.services.lookup import resolve_deployment_id
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import resolve_deployment_id
 from apps.rollbacks.outcomes.commits.builds import get_build_details
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges, find_code_changes
 from apps.rollbacks.outcomes.commits.queue import request_comparison

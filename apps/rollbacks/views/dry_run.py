@@ -14,16 +14,16 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.playbooks import permissions
-from apps.playbooks.definition.playbook import SEVERITIES, Definition
+from apps.playbooks.definition import SEVERITIES, Definition
 from apps.playbooks.library import find_latest_draft, get_definition
-from apps.playbooks.lifecycle.publication import lint_revision
+from apps.playbooks.lifecycle import lint_revision
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.views.editing import build_header_context
+from apps.playbooks.views import build_header_context
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.views.environment_selection import select_environment
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 

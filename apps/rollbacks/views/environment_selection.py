@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.impact import focus_on_environment, get_environments
+from apps.incidents.models import Incident
 from apps.rollbacks.views.proposal_form import SelectionForm
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -25,7 +25,7 @@ class EnvironmentSelection:
     @property
     def focused_incident(self) -> Incident:
         """The incident as seen from the selected environment; see `scope.focus_on_environment`."""
-        return scope.focus_on_environment(self.incident, self.environment)
+        return focus_on_environment(self.incident, self.environment)
 
 
 def select_environment(request: Request, incident: Incident, path: str, /, **params: object) -> EnvironmentSelection:
@@ -34,7 +34,7 @@ def select_environment(request: Request, incident: Incident, path: str, /, **par
     The result also has a link to `path` with `params` for each environment, so that the user can switch between them.
     """
     environment_id = SelectionForm(request.POST, request.GET).get_selection("environment")
-    environments = scope.get_environments(incident)
+    environments = get_environments(incident)
     selected = environments[0]
     if environment_id:
         selected = get_or_404(Environment.objects.select_related("service", "live"), request, pk=environment_id)

@@ -7,14 +7,14 @@ from django.db.models import Q
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import get_visibility
-from apps.approvals.views.forms import VoteForm
+from apps.accounts.permissions import get_visibility
+from apps.approvals.views import VoteForm
 from apps.core.forms import ReasonForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.incidents.page.labels import restrict_title_match
-from apps.rollbacks.models.runs import RollbackQuerySet
+from apps.incidents.page import restrict_title_match
+from apps.rollbacks.models import RollbackQuerySet
 from apps.rollbacks.states import RollbackState
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 
 class FilterForm(forms.Form):

@@ -8,11 +8,10 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments.freezes.forms import FreezeScheduleForm
-from apps.deployments.models.services import Environment, Freeze, Service
-from apps.deployments.services import lifecycle
-from apps.providers.views.forms import call_with_form_errors
-from apps.web.pickers.registry import get_picker
+from apps.deployments.freezes import FreezeScheduleForm, start_freeze
+from apps.deployments.models import Environment, Freeze, Service
+from apps.providers.views import call_with_form_errors
+from apps.web.pickers import get_picker
 
 FREEZE_TYPE_CHOICES = [
     ("rollbacks", "Rollbacks: no further changes are sent to any provider"),
@@ -37,7 +36,7 @@ class FreezeForm(FreezeScheduleForm):
         target = self.cleaned_data["scope"]  # a service, an environment, or the name of a wider scope
         return call_with_form_errors(
             self,
-            lambda: lifecycle.start_freeze(
+            lambda: start_freeze(
                 self.person.organisation,
                 by=self.person,
                 stops=self.cleaned_data["stops"],

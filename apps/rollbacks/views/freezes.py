@@ -12,22 +12,17 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
-from apps.accounts.permissions.visibility import can_see, filter_by_visibility, filter_visible_to
+from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.permissions import can_see, filter_by_visibility, filter_visible_to
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import may_vote
-from apps.approvals.requests.lifecycle import Fact, get_facts
+from apps.approvals.requests import Fact, get_facts
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError, PermissionResult
 from apps.core.local_times import show_dst_notes
-from apps.deployments import permissions
-from apps.deployments.freezes import lifting
-from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.models.freeze_schedule import Occurrence
-from apps.deployments.models.freezes import FreezeState
-from apps.deployments.models.services import Freeze, Pin
-from apps.deployments.services import lifecycle
+from apps.deployments import permissions, services
+from apps.deployments.freezes import attach_shared_connections, cancel_own_freeze, format_lift_extent, format_scope
+from apps.deployments.models import Freeze, FreezeState, Occurrence, Pin
 from apps.playbooks.permissions import may_read
 from apps.rollbacks.freezes.blocked_runs import BlockedRun, filter_blocked_by, list_freezable_runs, list_resuming_runs
 from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
@@ -68,7 +63,7 @@ class FreezeRow:
 
     @property
     def lift_extent(self) -> str:
-        return lifting.format_lift_extent(self.freeze, self.freeze.occurrence_to_lift)
+        return format_lift_extent(self.freeze, self.freeze.occurrence_to_lift)
 
 
 def _list_visible_unfinished_runs(request: Request) -> list[BlockedRun]:
@@ -133,7 +128,7 @@ def request_lift(request: Request, freeze_id: str) -> HttpResponse:
         raise InvalidInputError("Enter a reason for lifting the freeze. Nothing was changed.", field="reason")
     if not form.is_valid():
         raise InvalidInputError("Invalid occurrence. Nothing was changed. Reload the page.", field="occurrence")
-    lifecycle.request_lift(
+    services.request_lift(
         freeze,
         by=request.person,
         reason=form.cleaned_data["reason"],
@@ -148,7 +143,7 @@ def cancel_freeze(request: Request, freeze_id: str) -> HttpResponse:
     """Cancel one's own freeze before it starts."""
     freeze = _get_freeze_or_404(request, freeze_id)
     require_recent_sign_in(request, next_url=reverse("freezes:list"))
-    lifting.cancel_own_freeze(freeze, by=request.person, reason=request.POST.get("reason", ""))
+    cancel_own_freeze(freeze, by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "Freeze cancelled.")
     return redirect("freezes:list")
 

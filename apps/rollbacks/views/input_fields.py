@@ -6,8 +6,7 @@ from typing import Any
 
 from django import forms
 
-from apps.playbooks.definition.playbook import Input
-from apps.playbooks.definition.vocabulary import InputKind
+from apps.playbooks.definition import Input, InputKind
 from apps.rollbacks.advice.reproposal import format_input
 
 INPUT_HELP_TEXTS = {InputKind.LIST: "Separate values with commas.", InputKind.TIME: "Example: 2026-01-31 14:05."}

@@ -16,18 +16,17 @@ from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.views.approval_requests import PendingApprovals, load_pending_approvals
+from apps.approvals.views import PendingApprovals, load_pending_approvals
 from apps.core.list_pages import ListPage
-from apps.incidents.page.labels import IncidentLabel, get_label
-from apps.rollbacks.models.runs import Rollback
+from apps.incidents.page import IncidentLabel, get_label
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.views.forms import FilterForm
 from apps.web.requests import Request
-from apps.web.rest_api.pagination import paginate_pinned_first
+from apps.web.rest_api import paginate_pinned_first
 
 OPEN_STATES = ACTIVE_STATES | {RollbackState.AWAITING_APPROVAL}
 IS_OPEN = Q(group=None, state__in=OPEN_STATES) | Q(group__state__in=OPEN_STATES)

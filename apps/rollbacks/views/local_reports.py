@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django.http import HttpRequest, JsonResponse
 
-from apps.providers.runners.messages import LocalRollbackReport
-from apps.providers.views.runner_protocol import authenticate_runner, parse_message, runner_endpoint
+from apps.providers.runners import LocalRollbackReport
+from apps.providers.views import authenticate_runner, parse_message, runner_endpoint
 from apps.rollbacks.local_reports import record_report
 
 

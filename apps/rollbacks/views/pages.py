@@ -10,9 +10,8 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility, get_visibility
-from apps.incidents.timeline import streams
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility, may_in_any_scope
+from apps.incidents.timeline import page_stream, poll_incident
 from apps.rollbacks.api.log import (
     build_log_csv_response,
     get_log_queryset,
@@ -21,7 +20,7 @@ from apps.rollbacks.api.log import (
     summarise_effects,
 )
 from apps.rollbacks.engine.worker import count_live_workers
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.steps import load_logs
 from apps.rollbacks.progress.timeline import list_run_entries
@@ -47,14 +46,14 @@ def rollback_detail(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def rollback_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
     run = get_minimal_rollback_or_404(request, pk)
-    return streams.page_stream(request, "rollback", run, visibility=get_visibility(request.person))
+    return page_stream(request, "rollback", run, visibility=get_visibility(request.person))
 
 
 @require_GET
 def progress_fragments(request: Request, pk: UUID) -> HttpResponse:
     """Return the stream's fragments for clients that poll."""
     run = get_minimal_rollback_or_404(request, pk)
-    return streams.poll_incident(request, "rollback", run, visibility=get_visibility(request.person))
+    return poll_incident(request, "rollback", run, visibility=get_visibility(request.person))
 
 
 @require_GET

@@ -14,26 +14,23 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET
 
-from apps.accounts.authentication.reauthentication import pop_pending_form
+from apps.accounts.authentication import pop_pending_form
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_visibility
-from apps.approvals.requests.ballot import Ballot
-from apps.approvals.views.forms import read_submitted_vote
-from apps.deployments.models.live_sources import list_crashing_processes
-from apps.health.samples.readings import Readings, get_readings
-from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import focus_on_environment
-from apps.incidents.page.situation import get_recovery_deadline
+from apps.accounts.permissions import get_visibility, may
+from apps.approvals.requests import Ballot
+from apps.approvals.views import read_submitted_vote
+from apps.deployments.models import list_crashing_processes
+from apps.health.samples import Readings, get_readings
+from apps.incidents.impact import focus_on_environment, get_recovery
+from apps.incidents.page import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
-from apps.people.sign_in.allauth_adapter import get_next_url
-from apps.playbooks.definition.effects import EffectKind
+from apps.people.sign_in import get_next_url
+from apps.playbooks.definition import EffectKind
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
@@ -47,7 +44,7 @@ from apps.rollbacks.views.viewer_context import (
     get_available_actions,
     get_rollback_or_404,
 )
-from apps.timeline.live import stream
+from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 
 # In these states the panel shows an approval or an outcome. In the others, the run is in progress.
@@ -119,7 +116,7 @@ def build_panel_context(request: Request, rollback: Rollback, options: PanelOpti
 
 def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
     """Return the context of the rollback's page. After a POST, the approval form is refilled from it."""
-    cursor = stream.get_latest_seq(rollback.organisation_id)  # read first, so that live updates miss no later event
+    cursor = get_latest_seq(rollback.organisation_id)  # read first, so that live updates miss no later event
     run = load_run(rollback)
     shared_context = build_shared_context(run, get_visibility(request.person))
     viewed_hash = request.POST.get("plan_hash") or rollback.plan_hash

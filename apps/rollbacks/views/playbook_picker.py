@@ -9,15 +9,15 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Choice, StaticPicker
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.rollbacks.advice.dry_run import build_unsaved_incident
 from apps.rollbacks.planning.available_playbooks import PlaybookOption, PlaybookOptions, find_option, list_available
-from apps.web.pickers.registry import picker_factory, with_search_url
+from apps.web.pickers import picker_factory, with_search_url
 
 
 class PlaybookForm(forms.Form):

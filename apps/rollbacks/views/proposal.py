@@ -16,13 +16,13 @@ from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.models.incidents import Incident
-from apps.releases.tracking import host_polling
+from apps.incidents.models import Incident
+from apps.releases.tracking import poll_host_now
+from apps.rollbacks import proposals
 from apps.rollbacks.advice import reproposal
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.proposals import proposing
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_page import ProposalPage
@@ -102,12 +102,12 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
         )
     revision = page.selected.playbook.published
     assert revision is not None
-    page.environment = host_polling.poll_host_now(page.environment)
-    proposal_input, draft = proposing.prepare(
+    page.environment = poll_host_now(page.environment)
+    proposal_input, draft = proposals.prepare(
         submission.incident,
         by=submission.person,
         revision=revision,
-        target=proposing.select_target(page.incident, revision, data["target"]),
+        target=proposals.select_target(page.incident, revision, data["target"]),
         inputs=page.form.read_inputs(page.selected.definition),
         environment=page.environment,
         reason=data["reason"],
@@ -120,7 +120,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
 
     with transaction.atomic():
         incident = submission.store_incident()
-        rollback = proposing.propose_deduplicated(replace(proposal_input, incident=incident), draft)
+        rollback = proposals.propose_deduplicated(replace(proposal_input, incident=incident), draft)
         is_new_run = rollback.pk == proposal_input.rollback_id  # a double submit returns the earlier run
         if is_new_run:
             submission.store_note(incident)

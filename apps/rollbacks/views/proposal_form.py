@@ -5,7 +5,7 @@ from __future__ import annotations
 from django import forms
 from django.http import QueryDict
 
-from apps.playbooks.definition.playbook import Definition, Input
+from apps.playbooks.definition import Definition, Input
 from apps.rollbacks.views.input_fields import format_default, parse_input
 
 

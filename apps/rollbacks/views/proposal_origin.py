@@ -12,14 +12,14 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.core.exceptions import NotFoundError
 from apps.core.list_pages import search_queryset
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.pickers import build_environment_picker
 from apps.incidents.duplicates import redirect_if_merged
-from apps.incidents.models.incidents import Incident
-from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.incidents.models import Incident
+from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks.groups.proposals import MAX_MEMBERS
 from apps.rollbacks.proposals.declaration import AlertLookup, SourceAlert
 from apps.rollbacks.views.proposal_form import SelectionForm

@@ -11,29 +11,31 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.forms import clean_or_raise
-from apps.deployments.models.scheduling import Reservation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment, Reservation
 from apps.deployments.permissions import get_release_visibility
-from apps.deployments.scheduling import reservations
-from apps.deployments.scheduling.windows import find_window
-from apps.deployments.services.lookup import resolve_deployment_id
+from apps.deployments.scheduling import find_window, get_active_reservations
+from apps.deployments.services import resolve_deployment_id
 from apps.health.status import get_health
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import get_recovery_deadline
-from apps.playbooks.definition.effects import EffectKind, Operation, may_revert_code, predict_operations
-from apps.playbooks.definition.playbook import Definition, Input
-from apps.playbooks.file_format.inputs import mark_required_inputs
-from apps.playbooks.lifecycle import upkeep
+from apps.incidents.impact import focus_on_environment, get_environments
+from apps.incidents.models import Incident
+from apps.incidents.page import get_recovery_deadline
+from apps.playbooks import lifecycle
+from apps.playbooks.definition import Definition, EffectKind, Input, Operation, may_revert_code, predict_operations
+from apps.playbooks.file_format import mark_required_inputs
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
-from apps.releases.targets import candidates
-from apps.releases.targets.eligibility import get_eligibility
-from apps.releases.targets.identifiers import list_unstored_releases
+from apps.releases.targets import (
+    Target,
+    explain_no_target,
+    get_eligibility,
+    list_targets,
+    list_unstored_releases,
+    select_proposal_target,
+)
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import backup_choices, repair_step
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
@@ -83,7 +85,7 @@ HEADINGS = {
 class TargetOption:
     """A selectable release. `schema_verdict` is None for a roll-forward."""
 
-    target: candidates.Target
+    target: Target
     schema_verdict: SchemaVerdict | None
 
 
@@ -107,7 +109,7 @@ class ProposalPage:
     @property
     def incident(self) -> Incident:
         """A copy of the incident whose `environment` is the selected one."""
-        return scope.focus_on_environment(self.submission.incident, self.environment)
+        return focus_on_environment(self.submission.incident, self.environment)
 
     @property
     def _switch_heading(self) -> str:
@@ -142,7 +144,7 @@ class ProposalPage:
         # Suggest rolling them back together, but without mixing production and non-production environments.
         suggested = [environment, *proposal_origin.filter_same_tier(others_running_release, environment)]
         origin_params = self.submission.origin_params
-        incident_environments = scope.get_environments(self.submission.incident)
+        incident_environments = get_environments(self.submission.incident)
         return {
             "also_running": others_running_release,
             "suggested_count": len(suggested),
@@ -187,10 +189,10 @@ class ProposalPage:
             "selected_target_id": target_id,
             "unstored_releases": unstored_releases,
             "unstored_target": next((release for release in unstored_releases if release.reference == target_id), None),
-            "no_target_reason": candidates.explain_no_target(option.target for option in options),
+            "no_target_reason": explain_no_target(option.target for option in options),
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
-            "stale_reasons": list(upkeep.list_current_stale_reasons(playbook).values()),
+            "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
             "steps": preview_steps(definition, facts),
             "inputs": _build_input_fields(incident, definition, self.form),
             "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
@@ -293,11 +295,11 @@ def _drop_previous_playbook_defaults(form: ProposalForm, playbooks: PlaybookOpti
             form.drop_unedited_inputs(definition)
 
 
-def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[candidates.Target]:
+def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[Target]:
     """Return the selectable releases. The live one is among them only to undo a rollout in progress."""
     environment = incident.environment
     issue_started_at = incident.started_at if is_rollback else None  # a rollback target should predate the issue
-    targets = candidates.list_targets(environment, issue_started_at, visibility=get_release_visibility(request.person))
+    targets = list_targets(environment, issue_started_at, visibility=get_release_visibility(request.person))
     is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
     can_undo_rollout = is_rollback and is_rolling_out
     return [target for target in targets if can_undo_rollout or not target.is_live]
@@ -313,7 +315,7 @@ def _build_facts(
 
 
 def _assess_schema_compatibility(
-    targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, object]
+    targets: list[Target], incident: Incident, definition: Definition, inputs: dict[str, object]
 ) -> dict[str, SchemaVerdict]:
     """Return each target's compatibility with the database schema, and the playbook steps that change the schema."""
     verdicts_with_steps = {}
@@ -327,10 +329,10 @@ def _assess_schema_compatibility(
     return verdicts_with_steps
 
 
-def _get_default_target_id(targets: list[candidates.Target], incident: Incident, kind: str) -> str:
+def _get_default_target_id(targets: list[Target], incident: Incident, kind: str) -> str:
     """Return the ID of the default target or, for a roll-forward, the first newer one not known to be bad."""
     if kind == "rollback":
-        default = candidates.select_proposal_target(targets)
+        default = select_proposal_target(targets)
         return str(default.deployment.pk) if default and may_be_default(incident, default.deployment) else ""
     live = incident.environment.live
     for target in targets:
@@ -355,7 +357,7 @@ def _list_conflicting_reservations(definition: Definition, incident: Incident, r
             required_environments.append(environment)
     return [
         reservation
-        for reservation in reservations.get_active_reservations(required_environments).values()
+        for reservation in get_active_reservations(required_environments).values()
         if reservation.person_id != request.person.pk
     ]
 

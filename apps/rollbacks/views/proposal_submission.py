@@ -10,16 +10,16 @@ from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect
 
-from apps.approvals.requests.lifecycle import hash_content
+from apps.approvals.requests import hash_content
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.forms import clean_or_raise
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.timeline import notes
+from apps.incidents.timeline import add_note
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import declaration
 from apps.rollbacks.proposals.declaration import ConcurrentDeclarationError, SourceAlert
 from apps.rollbacks.states import FINAL_STATES
@@ -73,7 +73,7 @@ class Submission:
     @property
     def added_environments(self) -> list[Environment]:
         """The environments that become affected by the incident."""
-        affected_ids = [] if self.declares_incident else scope.get_environment_ids(self.incident)
+        affected_ids = [] if self.declares_incident else get_environment_ids(self.incident)
         return [environment for environment in self.environments if environment.pk not in affected_ids]
 
     @property
@@ -129,7 +129,7 @@ class Submission:
 
     def store_note(self, incident: Incident) -> None:
         if self.values["note"]:
-            notes.add_note(incident, by=self.person, text=self.values["note"])
+            add_note(incident, by=self.person, text=self.values["note"])
 
 
 def retry_concurrent_declaration(handler: Callable[[Request], HttpResponse], request: Request) -> HttpResponse:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.presenters import PlanReview, collect

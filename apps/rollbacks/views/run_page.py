@@ -10,19 +10,17 @@ from django.db.models import QuerySet, prefetch_related_objects
 from django.template.loader import render_to_string
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.states import ApprovalState
-from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
+from apps.approvals.views import CARD_PREFETCHES, build_card
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
-from apps.deployments.models.services import Freeze, Pin
-from apps.deployments.scheduling.windows import find_window
-from apps.health.samples.readings import Readings, exceeds_threshold
-from apps.incidents.impact.recovery import get_recovery
-from apps.incidents.impact.scope import focus_on_environment
-from apps.incidents.page.labels import get_label
-from apps.incidents.page.situation import get_recovery_deadline
-from apps.incidents.timeline.streams import get_audience_visibility
+from apps.deployments.models import Freeze, Pin
+from apps.deployments.scheduling import find_window
+from apps.health.samples import Readings, exceeds_threshold
+from apps.incidents.impact import focus_on_environment, get_recovery
+from apps.incidents.page import get_label, get_recovery_deadline
+from apps.incidents.timeline import get_audience_visibility
 from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import list_alternatives
 from apps.rollbacks.advice.fallback_playbook import find_fallback
@@ -31,7 +29,7 @@ from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.changes import get_changes
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
@@ -65,7 +63,7 @@ from apps.rollbacks.states import (
     StepState,
 )
 from apps.rollbacks.verification import effectiveness
-from apps.timeline.live import stream
+from apps.timeline.live import get_latest_seq, live_topic
 from apps.timeline.models import Event
 
 CHART_LEAD_IN = timedelta(minutes=5)
@@ -297,11 +295,11 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.incident_id is not None and _get_incident_id(key) == str(event.incident_id)
 
 
-@stream.live_topic("rollback", concerns=is_relevant_event)
+@live_topic("rollback", concerns=is_relevant_event)
 def render_fragments(key: str, audience: str) -> str:
     """Render the partials of the rollback whose ID is `key`, for the viewers who share the visibility `audience`."""
     # Read the latest event's sequence number first, so that the content includes every event up to that cursor.
-    cursor = stream.get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
+    cursor = get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
     rollback = with_page_relations(Rollback.objects.all()).get(pk=key)
     context = build_shared_context(load_run(rollback), get_audience_visibility(audience))
     context["stream_cursor"] = cursor

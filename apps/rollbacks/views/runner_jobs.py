@@ -9,7 +9,7 @@ from django.http import Http404, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
-from apps.rollbacks.models.runs import Step
+from apps.rollbacks.models import Step
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.progress.runner_jobs import StepJobs, list_awaited_runners, load_step_jobs
 from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404

@@ -15,11 +15,11 @@ from apps.accounts.dual_control import PendingChange, list_pending_changes
 from apps.core.forms import capture_form_errors
 from apps.databases import exemptions, reading
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.permissions import may_see_releases
-from apps.deployments.services.archive_guard import require_active
-from apps.deployments.views.lookup import get_environment_or_404, redirect_if_renamed
-from apps.releases.targets.identifiers import get_by_identifier
+from apps.deployments.services import require_active
+from apps.deployments.views import get_environment_or_404, redirect_if_renamed
+from apps.releases.targets import get_by_identifier
 from apps.rollbacks.advice.schema_report import SchemaReport, build_report
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404

@@ -11,16 +11,16 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication.reauthentication import require_recent_sign_in
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.permissions import get_visibility
 from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.core.forms import clean_or_raise
-from apps.health.samples.readings import get_readings
-from apps.incidents.page.situation import get_recovery_deadline
+from apps.health.samples import get_readings
+from apps.incidents.page import get_recovery_deadline
 from apps.rollbacks import commands, step_requests
 from apps.rollbacks.interventions import diagnosis, requests, results
 from apps.rollbacks.interventions.options import is_in_hold_period, list_options, needs_decision
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_support_url

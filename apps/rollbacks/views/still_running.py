@@ -12,15 +12,15 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
-from apps.deployments.models.services import Deployment, Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.impact import get_affected_services
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.lookup import get_internal_incident
+from apps.incidents.views import get_internal_incident
 from apps.releases import still_running
 from apps.releases.still_running import RollbackOrigin
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.states import FINAL_STATES
@@ -77,7 +77,7 @@ def list_still_running(subject: Incident | Rollback, person: Person) -> list[sti
     elif subject.resolved_at:
         environment_filter = _match_running_reverted_code(subject.rollbacks.select_related("plan", "organisation"))
     else:
-        environment_filter = Q(service__in=scope.get_affected_services(subject))
+        environment_filter = Q(service__in=get_affected_services(subject))
     visibility = get_internal_visibility(person)
     environments = Environment.objects.filter(environment_filter, organisation_id=subject.organisation_id)
     return still_running.list_warnings(filter_by_visibility(environments, visibility), visibility)

@@ -12,10 +12,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.approvals import permissions as approvals
-from apps.approvals.requests import self_approval
-from apps.approvals.rules.slots import join_names
+from apps.approvals.requests import may_start_without_approvers, needs_no_approvers
+from apps.approvals.rules import join_names
 from apps.approvals.single_operator import may_work_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import NotFoundError
@@ -23,7 +23,7 @@ from apps.rollbacks import paused_runs, permissions
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
@@ -44,9 +44,9 @@ def build_ballot(
     approval_request = rollback.approval_request
     now = timezone.now()
     permission, _slot = approvals.resolve_voter_slot(person, approval_request, now=now)  # may the viewer vote?
-    needs_no_approver = self_approval.needs_no_approvers(approval_request)
+    needs_no_approver = needs_no_approvers(approval_request)
     if needs_no_approver:  # the button then starts the run instead of casting a vote
-        permission = self_approval.may_start_without_approvers(person, approval_request, now=now)
+        permission = may_start_without_approvers(person, approval_request, now=now)
 
     required_count = len(approval_request.slots.all())  # one slot per required approval
     votes = approval_request.votes.all()

@@ -13,9 +13,7 @@ from pydantic import Field
 
 from apps.accounts.models import Person
 from apps.playbooks import permissions
-from apps.playbooks.api.schemas import (
-    get_revision_url,
-)
+from apps.playbooks.api import get_revision_url
 from apps.playbooks.models import Document
 from apps.runbook_import import lifecycle
 from apps.runbook_import import stored_drafts as document_drafts

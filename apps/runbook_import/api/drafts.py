@@ -5,19 +5,16 @@ from __future__ import annotations
 from ninja import Status
 from pydantic import Field
 
-from apps.playbooks import permissions
-from apps.playbooks.api.bodies import (
+from apps.playbooks import lifecycle, permissions
+from apps.playbooks.api import (
     MARKDOWN_TYPES,
     OPENAPI_REQUEST_BODY,
+    RevisionResponse,
     get_content_type,
     read_body,
     read_body_as_yaml,
+    router,
 )
-from apps.playbooks.api.playbooks import router
-from apps.playbooks.api.schemas import (
-    RevisionResponse,
-)
-from apps.playbooks.lifecycle import revisions
 from apps.runbook_import import stored_drafts
 from apps.runbook_import.api.documents import DocumentResponse
 from apps.runbook_import.lifecycle import create_from_upload
@@ -54,5 +51,5 @@ def create_draft(request: Request) -> Status[CreatedDraftResponse]:
         response = CreatedDraftResponse.from_model(first_draft)
         response.document = DocumentResponse.from_model(document, person)
         return Status(201, response)
-    revision = revisions.create_draft(request.organisation, by=person, content=read_body_as_yaml(request))
+    revision = lifecycle.create_draft(request.organisation, by=person, content=read_body_as_yaml(request))
     return Status(201, CreatedDraftResponse.from_model(revision))

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 
-from apps.playbooks.commands.shell import find_commands
+from apps.playbooks.commands import find_commands
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.facts import FACT_RE, has_only_facts
 from apps.runbook_import.extraction.steps import derive_step_name

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
-from apps.playbooks.commands.shell import find_commands
+from apps.playbooks.commands import find_commands
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.classifier import Entry
 from apps.runbook_import.outline.choices import SECTION_QUESTIONS, Choices, ImportQuestion, QuestionKind

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice, pairwise
 
-from apps.playbooks.commands.shell import find_commands
-from apps.playbooks.file_format.fields import MAX_ENTRIES
+from apps.playbooks.commands import find_commands
+from apps.playbooks.file_format import MAX_ENTRIES
 from apps.runbook_import.extraction.categories import BlockCategory
 from apps.runbook_import.extraction.classifier import Entry, classify_blocks
 from apps.runbook_import.extraction.coverage import CoverageChecker

@@ -8,9 +8,8 @@ from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Any
 
-from apps.playbooks.definition.placeholders import escape_braces
-from apps.playbooks.file_format.fields import MAX_ENTRIES, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
-from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
+from apps.playbooks.definition import escape_braces
+from apps.playbooks.file_format import MAX_ENTRIES, MAX_ITEM_LENGTH, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.runbook_import.extraction import people
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.decision_rules import parse_row

@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
-from apps.playbooks.file_format.parse_approvals import MAX_WAIT_MINUTES
+from apps.playbooks.file_format import MAX_NAME_LENGTH, MAX_WAIT_MINUTES
 from apps.runbook_import.outline.topics import CONDITIONAL_RE, NEGATION_RE
 from apps.runbook_import.text.blocks import Block
 from apps.runbook_import.text.measures import parse_max_minutes, parse_severity

@@ -6,9 +6,8 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from apps.playbooks.definition.placeholders import PLACEHOLDER_LABELS, escape_braces
-from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
-from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
+from apps.playbooks.definition import PLACEHOLDER_LABELS, escape_braces
+from apps.playbooks.file_format import INPUT_NAME_RE, MAX_TEXT_LENGTH
 from apps.runbook_import.text.blocks import Block
 from apps.runbook_import.text.plain_text import block_to_text, cache_per_block, strip_markdown
 

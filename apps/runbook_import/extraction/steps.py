@@ -9,15 +9,23 @@ from functools import cached_property
 from itertools import groupby
 from typing import Any
 
-from apps.playbooks.commands.apply import apply_offer, remove_covered
-from apps.playbooks.commands.coverage import CoveredStep
-from apps.playbooks.commands.offers import Offer, find_offers
-from apps.playbooks.commands.requested import build_requested_offer
-from apps.playbooks.commands.risk import Assessment, assess
-from apps.playbooks.commands.script import NO_SURROUNDINGS, NearbyStep, Script, Surroundings
-from apps.playbooks.commands.shell import is_command
-from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
-from apps.playbooks.printing.markdown import CHECKBOX_RE
+from apps.playbooks.commands import (
+    NO_SURROUNDINGS,
+    Assessment,
+    CoveredStep,
+    NearbyStep,
+    Offer,
+    Script,
+    Surroundings,
+    apply_offer,
+    assess,
+    build_requested_offer,
+    find_offers,
+    is_command,
+    remove_covered,
+)
+from apps.playbooks.file_format import MAX_NAME_LENGTH
+from apps.playbooks.printing import CHECKBOX_RE
 from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from apps.runbook_import.outline.choices import DESTRUCTIVE, MANUAL_CHOICE, RESTORES

@@ -9,13 +9,9 @@ import re
 from copy import deepcopy
 from typing import Any, NamedTuple
 
-from apps.playbooks.definition.placeholders import escape_braces
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.fields import MAX_ENTRIES, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
-from apps.playbooks.file_format.parser import parse_json
-from apps.playbooks.file_format.writer import to_yaml
-from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
+from apps.playbooks.definition import Definition, escape_braces
+from apps.playbooks.file_format import MAX_ENTRIES, MAX_NAME_LENGTH, MAX_TEXT_LENGTH, parse_json, to_yaml
+from apps.playbooks.yaml_text import MAX_PLAYBOOK_BYTES, InvalidPlaybookError, Problem
 
 FIELD_PATH_RE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
 FALLBACK_STEP = {

@@ -8,9 +8,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Protocol, TypeVar
 
-from apps.playbooks.commands.offers import has_rollback_command
-from apps.playbooks.commands.risk import assess
-from apps.playbooks.commands.shell import find_commands, is_read_only
+from apps.playbooks.commands import assess, find_commands, has_rollback_command, is_read_only
 from apps.runbook_import.outline.topics import ROLLBACK_RE, clean_title
 from apps.runbook_import.text.blocks import Block, BlockKind
 from apps.runbook_import.text.source import MAX_LINES

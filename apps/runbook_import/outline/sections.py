@@ -8,8 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
 
-from apps.playbooks.commands.risk import assess
-from apps.playbooks.commands.shell import changes_something, find_commands, parse
+from apps.playbooks.commands import assess, changes_something, find_commands, parse
 from apps.runbook_import.outline.instructions import Effect, find_effects, is_instruction, is_lead_in
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, Role
 from apps.runbook_import.outline.topics import (

@@ -12,9 +12,8 @@ from typing import NamedTuple
 
 from markdown_it.tree import SyntaxTreeNode
 
-from apps.playbooks.commands.risk import assess
-from apps.playbooks.commands.shell import is_command
-from apps.playbooks.printing.markdown import fence_code, parse_markdown
+from apps.playbooks.commands import assess, is_command
+from apps.playbooks.printing import fence_code, parse_markdown
 
 BOLD_LABEL_RE = re.compile(r"(?:\*\*|__)([^*\n]{3,90}?)[:：]?(?:\*\*|__)")
 COMMAND_ARGUMENTS_RE = re.compile(r"(?:\s--?\w|\\$|://|\s[./]\S|=\S)(?!.*[.:;,]$)")  # syntax that prose lacks

@@ -12,10 +12,8 @@ from dataclasses import dataclass, field
 from html import unescape
 from typing import NamedTuple
 
-from apps.playbooks.commands.shell import FENCE_RE
-from apps.playbooks.yaml_text import reader
-from apps.playbooks.yaml_text.nodes import INVISIBLE_CHARACTER_RE, Node
-from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.commands import FENCE_RE
+from apps.playbooks.yaml_text import INVISIBLE_CHARACTER_RE, InvalidPlaybookError, Node, parse_yaml
 from apps.runbook_import.line_report import LAYOUT_MESSAGE
 
 WRAPPER_TAG_RE = re.compile(r"\s*(?:</?(?:doc|meta|link|tags|sections|section|instructions|content)\b|\]\]>)")
@@ -250,7 +248,7 @@ def _extract_front_matter(document: PreprocessedDocument) -> None:
     yaml_lines = document.lines[start + 1 : end]
     padding = "\n" * (start + 1)  # makes the parser's line numbers match the document's
     try:
-        root = reader.parse_yaml(padding + "\n".join(yaml_lines)).value
+        root = parse_yaml(padding + "\n".join(yaml_lines)).value
     except InvalidPlaybookError:
         if not all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines):
             return

@@ -8,7 +8,7 @@ import unicodedata
 from dataclasses import dataclass
 from functools import cache
 
-from apps.playbooks.yaml_text.nodes import INVISIBLE_CHARACTER_RE
+from apps.playbooks.yaml_text import INVISIBLE_CHARACTER_RE
 
 MAX_DOCUMENT_BYTES = 256 * 1024
 MAX_LINES = 5_000

@@ -7,15 +7,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from apps.playbooks.commands.offers import Offer
-from apps.playbooks.commands.requested import REQUESTABLE_OFFERS
-from apps.playbooks.definition.catalogue import get_installed_catalogue
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.editor.conversion_choices import Connections
-from apps.playbooks.editor.new_steps import ROLLBACK_USE, list_connections
-from apps.playbooks.file_format.parser import parse
+from apps.playbooks.commands import REQUESTABLE_OFFERS, Offer
+from apps.playbooks.definition import Definition, get_installed_catalogue
+from apps.playbooks.editor import ROLLBACK_USE, Connections, list_connections
+from apps.playbooks.file_format import parse
 from apps.playbooks.models import Document
-from apps.playbooks.views import presenters
+from apps.playbooks.views import build_step_rows, format_template
 from apps.runbook_import import stored_drafts
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from apps.runbook_import.extraction.steps import DraftStep
@@ -130,7 +127,7 @@ def build_playbooks_context(
     if selected is None:
         return context
     if selected.draft is None:  # the document no longer yields this playbook, so show the steps as they were saved
-        return context | {"stored_steps": presenters.build_step_rows(selected.definition)}
+        return context | {"stored_steps": build_step_rows(selected.definition)}
     connections = list_connections(document.organisation_id)
     step_rows = list(_iter_step_rows(selected, outline, connections))
     # The first step with a rollback command that a provider action can replace.
@@ -184,7 +181,7 @@ def _iter_step_rows(row: DraftRow, outline: Outline, connections: Connections) -
 def _build_part_row(position: int, fields: Mapping[str, object]) -> PartRow:
     """Build a display row from a playbook step's YAML fields. A manual step has its instructions under "human"."""
     name = str(fields["name"])
-    instructions = presenters.format_template(str(fields.get("human", "")))
+    instructions = format_template(str(fields.get("human", "")))
     only_repeats_name = instructions.rstrip(".") == name
     return PartRow(
         position=position,

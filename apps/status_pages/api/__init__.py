@@ -1,0 +1,1 @@
+from apps.status_pages.api.updates import as_json

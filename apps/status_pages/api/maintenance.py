@@ -9,10 +9,10 @@ from django.db.models import prefetch_related_objects
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions.checks import may_in_any_scope
+from apps.accounts.permissions import may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.deployments.models import ReleaseWindow
 from apps.status_pages.api.schemas import MaintenanceResponse, PendingMaintenanceResponse
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import build_component_prefetch

@@ -8,8 +8,8 @@ from ninja import Field, File, Router, Status
 from ninja.files import UploadedFile
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
-from apps.deployments.models.services import Environment
+from apps.accounts.permissions import may
+from apps.deployments.models import Environment
 from apps.providers.models import Connection
 from apps.status_pages.api.schemas import StatusPageResponse
 from apps.status_pages.status_page import public_page

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ninja import Query, Router, Status
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.status_pages.api.schemas import SubscriberResponse
 from apps.status_pages.models import Subscription
 from apps.status_pages.subscribers import subscriptions

@@ -9,12 +9,11 @@ from django.db.models import Q
 from ninja import Field, Query, Router, Status
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, may
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages.api.schemas import (
     IncidentSubscriptionResponse,

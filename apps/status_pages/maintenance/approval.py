@@ -9,14 +9,14 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
+from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle as approval_requests
-from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
+from apps.approvals.requests import Fact
+from apps.approvals.rules import PolicyDecision, evaluate_policy
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages.maintenance.publishing import Announcement, publish, save_revision
 from apps.status_pages.models import Component, Maintenance, PendingMaintenance
@@ -63,11 +63,11 @@ def request_approval(
     open_requests = ApprovalRequest.objects.filter(
         organisation=organisation, kind=KIND, state=ApprovalState.OPEN, requester=by
     )
-    existing = open_requests.filter(content_hash=approval_requests.hash_content(content)).first()
+    existing = open_requests.filter(content_hash=requests.hash_content(content)).first()
     if existing:
         return existing
 
-    approval_request = approval_requests.request_approval(
+    approval_request = requests.request_approval(
         organisation=organisation,
         kind=KIND,
         title=f"Announce maintenance: {fields['title']}"[:MAX_TEXT_LENGTH],

@@ -12,13 +12,12 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.locks import advisory_lock
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.deployments.models import ReleaseWindow
 from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.maintenance import approval

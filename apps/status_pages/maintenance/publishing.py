@@ -8,8 +8,8 @@ from datetime import datetime
 from uuid import UUID
 
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.actors import Principal
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.accounts.permissions import Principal
+from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages import events
 from apps.status_pages.models import Maintenance, MaintenanceComponent

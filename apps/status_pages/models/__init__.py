@@ -10,24 +10,3 @@ from apps.status_pages.models.recipients import (
 )
 from apps.status_pages.models.status_page import Component, DailyCheckSummary, StatusPage, StatusPageLogo
 from apps.status_pages.models.updates import Link, PendingUpdate, PublicUpdateWaiver, Route, RouteTiming, Update
-
-__all__ = [
-    "Component",
-    "DailyCheckSummary",
-    "Link",
-    "Maintenance",
-    "MaintenanceComponent",
-    "NotifiedIncident",
-    "NotifiedRecipient",
-    "NotifiedStatus",
-    "PendingMaintenance",
-    "PendingUpdate",
-    "PublicUpdateWaiver",
-    "Route",
-    "RouteTiming",
-    "StatusPage",
-    "StatusPageLogo",
-    "SubscribedComponent",
-    "Subscription",
-    "Update",
-]

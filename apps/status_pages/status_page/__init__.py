@@ -1,0 +1,1 @@
+from apps.status_pages.status_page.incident_entries import list_entries

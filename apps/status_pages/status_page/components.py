@@ -15,9 +15,8 @@ from itertools import chain
 from uuid import UUID
 
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents.impact import scope
-from apps.incidents.impact.environment_status import OPERATIONAL, get_statuses_by_incident
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import OPERATIONAL, get_statuses_by_incident, list_affected_environments
+from apps.incidents.models import Incident
 from apps.status_pages.models import Component, Maintenance
 from apps.status_pages.updates.incident_status import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents
@@ -88,7 +87,7 @@ def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UU
     incidents = get_unannounced_incidents([component.environment_id for component in components])
     environment_ids = set()
     for incident in incidents.prefetch_related("affected_environments"):
-        for affected in scope.list_affected_environments(incident):
+        for affected in list_affected_environments(incident):
             if affected.recovered_at is None:
                 environment_ids.add(affected.environment_id)
     return environment_ids

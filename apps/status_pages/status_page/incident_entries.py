@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID, uuid5
 
-from apps.incidents.impact.open_periods import OpenPeriod
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import OpenPeriod
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import status_labels
 from apps.status_pages.models import Update

@@ -7,11 +7,11 @@ from django.http import HttpRequest
 from django.template.loader import render_to_string
 
 from apps.incidents.events import SCOPE_EVENT_KINDS
-from apps.incidents.models.incidents import Incident
-from apps.incidents.timeline.streams import EXTERNAL, load_incident
+from apps.incidents.models import Incident
+from apps.incidents.timeline import EXTERNAL, load_incident
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.milestones import GROUP_MILESTONES, RUN_MILESTONES
-from apps.timeline.live.stream import live_topic
+from apps.timeline.live import live_topic
 from apps.timeline.models import Event, Visibility
 
 NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"

@@ -10,10 +10,9 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.core.exceptions import InvalidInputError
-from apps.incidents.timeline.file_types import detect_file_type
+from apps.incidents.timeline import detect_file_type
 from apps.status_pages import events
 from apps.status_pages.models import StatusPage, StatusPageLogo
 from apps.timeline.audit_log import record_event

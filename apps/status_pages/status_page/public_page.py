@@ -19,18 +19,20 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import filter_visible_to
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import Principal, filter_visible_to, may
+from apps.approvals.rules import join_names
 from apps.core.exceptions import NotFoundError
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import impact_history, scope
-from apps.incidents.impact.affected import format_component
-from apps.incidents.impact.impact_history import ImpactPeriod
-from apps.incidents.impact.open_periods import get_open_periods
-from apps.incidents.models.incidents import AffectedEnvironment, Incident, IncidentImpact
+from apps.deployments.models import Environment, non_production_filter
+from apps.incidents.impact import (
+    ImpactPeriod,
+    find_current_start,
+    format_component,
+    get_open_periods,
+    list_affected_environments,
+    list_periods,
+    sum_duration,
+)
+from apps.incidents.models import AffectedEnvironment, Incident, IncidentImpact
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
@@ -71,7 +73,7 @@ class PublicIncident:
     @property
     def since(self) -> datetime:
         """When the current impact began or, if it has ended, the first."""
-        return impact_history.find_current_start(self.periods) or self.started_at
+        return find_current_start(self.periods) or self.started_at
 
     @property
     def is_update_overdue(self) -> bool:
@@ -90,12 +92,12 @@ class PublicIncident:
     def duration_seconds(self) -> float:
         """How long the public impact lasted, without the healthy time in between."""
         until = self.incident.resolved_at or timezone.now()
-        return impact_history.sum_duration(self.periods, self.started_at, until).total_seconds()
+        return sum_duration(self.periods, self.started_at, until).total_seconds()
 
     def get_component_start(self, environment_id: UUID) -> datetime | None:
         """Return when the current impact on a component began, or None if it has recovered."""
         periods = [period for period in self.periods if period.environment_id == environment_id]
-        return impact_history.find_current_start(periods)
+        return find_current_start(periods)
 
     @property
     def component_name(self) -> str:
@@ -240,13 +242,13 @@ def _list_public_incidents(page: StatusPage, component_names: dict[UUID, str], n
         updates = _list_public_updates(incident)
         impact_periods = [
             period
-            for period in impact_history.list_periods(incident, open_periods[incident.pk])
+            for period in list_periods(incident, open_periods[incident.pk])
             if period.environment_id in component_names and not period.is_internal
         ]
         public_since = _get_public_start(incident, impact_periods)
         timeline = list_entries(incident, updates, open_periods[incident.pk], public_since)
         affected_on_page = [
-            row for row in scope.list_affected_environments(incident) if row.environment_id in component_names
+            row for row in list_affected_environments(incident) if row.environment_id in component_names
         ]
         names = {affected: component_names[affected.environment_id] for affected in affected_on_page}
         duplicates = incident.public_duplicates  # type: ignore[attr-defined]  # set by a Prefetch

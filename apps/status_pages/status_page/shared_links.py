@@ -14,20 +14,19 @@ from django.db.models import Q, QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import get_internal_visibility
+from apps.accounts.permissions import Principal, get_internal_visibility
 from apps.core import signed_links
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.incidents.duplicates import list_duplicates
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import lock_incident
+from apps.incidents.models import Incident
 from apps.status_pages import events, status_labels
 from apps.status_pages.models import Link
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page.live import LINK_ADMISSION
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
 from apps.timeline.audit_log import record_event
-from apps.timeline.live.stream import credential_validator
+from apps.timeline.live import credential_validator
 from apps.timeline.models import Visibility
 
 AUDIENCES = (Visibility.STAKEHOLDER, Visibility.PUBLIC)
@@ -59,7 +58,7 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
         )
     if expires_at is not None and expires_at <= timezone.now():
         raise InvalidInputError("The expiry time must be in the future.", field="expires_at")
-    scope.lock_incident(incident)
+    lock_incident(incident)
     if filter_active(Link.objects.filter(incident=incident)).count() >= MAX_ACTIVE_LINKS:
         raise ApplicationError(
             f"{incident.reference} has reached the limit of {MAX_ACTIVE_LINKS} active share links. Nothing "

@@ -10,12 +10,11 @@ from django.template.loader import render_to_string
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.accounts.permissions.visibility import Visibility, filter_by_visibility
-from apps.deployments.models.environment_kinds import non_production_filter
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident, IncidentQuerySet
+from apps.accounts.permissions import Visibility, filter_by_visibility
+from apps.deployments.models import Environment, non_production_filter
+from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
-from apps.incidents.timeline.streams import get_audience_visibility
+from apps.incidents.timeline import get_audience_visibility
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component
 from apps.status_pages.status_page import live
@@ -24,7 +23,7 @@ from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
 from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
-from apps.timeline.live.stream import live_topic
+from apps.timeline.live import live_topic
 from apps.timeline.models import Event
 
 TOPIC = "stakeholder-home"

@@ -18,9 +18,8 @@ from django.contrib.postgres.aggregates import ArrayAgg
 from django.db.models import Exists, F, OuterRef, Q
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.incidents.impact import impact_history
-from apps.incidents.impact.open_periods import get_open_periods
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_open_periods, list_periods, sum_duration
+from apps.incidents.models import Incident
 from apps.status_pages import status_labels
 from apps.status_pages.models import DailyCheckSummary, PublicUpdateWaiver, Update
 from apps.status_pages.status_page.components import HISTORY_DAYS, ComponentStatus
@@ -157,7 +156,7 @@ def _get_incident_disruptions(
     open_periods = get_open_periods(incidents)  # a reopened incident has several
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
-        for period in impact_history.list_periods(incident, open_periods[incident.pk]):
+        for period in list_periods(incident, open_periods[incident.pk]):
             is_public = incident.is_public and not period.is_internal
             is_visible = is_public or incident.pk in disclosed_ids
             affects_uptime = period.severity in SERIOUS_SEVERITIES and not incident.is_waived
@@ -203,7 +202,7 @@ def _build_history(
     uptime_percent = None
     if checked_dates and time_with_data:  # without any check results, the uptime is unknown
         outages = [disruption for disruption in disruptions if disruption.state in OUTAGE_STATES]
-        downtime = impact_history.sum_duration(outages, days[0].since, days[-1].until)
+        downtime = sum_duration(outages, days[0].since, days[-1].until)
         uptime_ratio = 1 - downtime / time_with_data
         # Round down to two decimal places, so that a short outage is never shown as 100%.
         uptime_percent = math.floor(10_000 * uptime_ratio) / 100

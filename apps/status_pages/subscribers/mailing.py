@@ -15,12 +15,12 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet, Sum
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see
 from apps.core.clock import database_now
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import is_email_provider
 from apps.notifications.models import Notification
@@ -147,7 +147,7 @@ def enqueue_batches(
 
 def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> list[Subscription]:
     """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address."""
-    queryset = _get_subscriptions(incident, audience, scope.get_environment_ids(incident))
+    queryset = _get_subscriptions(incident, audience, get_environment_ids(incident))
     queryset = queryset.select_related("link", "person")
     followers_by_email: dict[str, Subscription] = {}
     # If an address has several subscriptions, prefer one to the incident, then a standing one, then one to the page.

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from uuid import uuid4
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider, is_email_provider
 from apps.notifications.outbox import enqueue
 from apps.status_pages.models import NotifiedStatus, Route, Subscription

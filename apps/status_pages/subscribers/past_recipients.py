@@ -14,7 +14,7 @@ from django.db.models import Q, QuerySet
 
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages.models import Maintenance, NotifiedRecipient, NotifiedStatus, Route, Subscription, Update
 

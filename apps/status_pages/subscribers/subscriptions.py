@@ -13,16 +13,15 @@ from django.db import transaction
 from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts.authentication import attempt_counter
+from apps.accounts.authentication import count_attempt, get_attempt_count
 from apps.accounts.events import EMAIL_CHANGED
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import Principal, may
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
@@ -53,11 +52,11 @@ def get_email_connection(organisation: Organisation) -> Connection | None:
 def enforce_ip_rate_limit(ip_address: str) -> None:
     """Count a subscription request from an IP address. Over the limit, raises before anything is stored."""
     key = f"subscribing:{hashlib.sha256(ip_address.encode()).hexdigest()}"
-    if attempt_counter.get_attempt_count(key) >= MAX_PER_IP:
+    if get_attempt_count(key) >= MAX_PER_IP:
         raise _build_rate_limit_error(
             f"Too many subscription requests from your IP address (limit: {MAX_PER_IP} per hour)."
         )
-    attempt_counter.count_attempt(key, RATE_LIMIT_WINDOW)
+    count_attempt(key, RATE_LIMIT_WINDOW)
 
 
 @transaction.atomic

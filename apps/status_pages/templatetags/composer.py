@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django import template
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.status_pages.updates.forms import ComposerForm
 
 register = template.Library()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django import template
 
 from apps.accounts.models import Person
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import approval, data_loss, resolution, unannounced_incidents
 from apps.status_pages.updates.posting import AUDIENCE_LABELS

@@ -1,0 +1,13 @@
+from apps.status_pages.updates.approval import KIND, describe_required_approvers, get_pending, get_required_approval
+from apps.status_pages.updates.fact_check import find_placeholders, list_data_losses
+from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
+from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates
+from apps.status_pages.updates.playbook_messages import list_status_page_entries
+from apps.status_pages.updates.posting import (
+    AUDIENCE_LABELS,
+    VISIBLE_AUDIENCES,
+    get_updates,
+    list_receiving_audiences,
+    lock_incident,
+)
+from apps.status_pages.updates.resolution import find_audience_awaiting_resolution, get_resolution_text

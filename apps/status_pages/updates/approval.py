@@ -16,21 +16,17 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import list_roles_with_permission
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY, Principal, list_roles_with_permission
+from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import lifecycle
-from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.requests.satisfiability import get_unsatisfiable_reason
-from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
-from apps.approvals.rules.slots import describe_requirement, expand_slots
+from apps.approvals.requests import Fact, get_unsatisfiable_reason
+from apps.approvals.rules import PolicyDecision, SubjectPolicy, describe_requirement, evaluate_policy, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.impact import copy_for_viewer, get_environments
+from apps.incidents.models import Incident
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
@@ -86,12 +82,12 @@ def _evaluate_policy(
     incident: Incident, removed_environments: Sequence[Environment] = (), minimum: SubjectPolicy | None = None
 ) -> PolicyDecision:
     # Include the environments that the current user cannot see, whose rules still apply.
-    unfiltered_incident = scope.copy_for_viewer(incident, FULL_VISIBILITY)
+    unfiltered_incident = copy_for_viewer(incident, FULL_VISIBILITY)
     return evaluate_policy(
         incident.organisation_id,
         kind=KIND,
         severity=incident.approval_severity,
-        environments=[*scope.get_environments(unfiltered_incident), *removed_environments],
+        environments=[*get_environments(unfiltered_incident), *removed_environments],
         impacts=incident.impacts,
         otherwise=minimum,
     )
@@ -102,7 +98,7 @@ def describe_required_approvers(incident: Incident) -> dict[str, str]:
     decisions = {
         audience: get_required_approval(incident, audience) for audience in (Visibility.STAKEHOLDER, Visibility.PUBLIC)
     }
-    role_labels = lifecycle.get_role_names(incident.organisation_id)
+    role_labels = requests.get_role_names(incident.organisation_id)
     return {
         AUDIENCE_LABELS[audience]: describe_requirement(decision.required_approvers, role_labels)
         for audience, decision in decisions.items()
@@ -141,7 +137,7 @@ def request_approval(
     audience_label = AUDIENCE_LABELS[Visibility(pending_update.audience)]
     verb = "Edit" if corrects else "Post"
     title = f"{verb} {incident.reference} update for {audience_label}: {pending_update.text}"
-    pending_update.approval_request = lifecycle.request_approval(
+    pending_update.approval_request = requests.request_approval(
         organisation=incident.organisation,
         kind=KIND,
         title=title[:300],
@@ -209,7 +205,7 @@ def withdraw(pending_update: PendingUpdate, *, by: Person) -> PendingUpdate:
             code="decided",
             state=approval_request.state,
         )
-    lifecycle.void_request(approval_request, by=by, reason="withdrawn by its author")
+    requests.void_request(approval_request, by=by, reason="withdrawn by its author")
     return PendingUpdate.objects.select_related("incident", "author", "approval_request").get(pk=pending_update.pk)
 
 

@@ -8,19 +8,15 @@ from datetime import datetime
 from django.db import transaction
 from django.db.models import Q
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.effects import EffectKind, Operation
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
-from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects
-from apps.rollbacks.planning.effect_types import EffectOutcome
-from apps.rollbacks.planning.effects import format_moment
-from apps.rollbacks.planning.formatting import list_step_losses
-from apps.rollbacks.planning.plan_types import load_plan
+from apps.incidents.impact import get_runs_with_duplicates
+from apps.incidents.models import Incident
+from apps.playbooks.definition import EffectKind, Operation
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_effects, get_loss_window_start, get_planned_effects, list_loss_statuses
+from apps.rollbacks.planning import EffectOutcome, format_moment, list_step_losses, load_plan
 from apps.status_pages import events
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates.posting import get_updates, lock_incident
@@ -43,7 +39,7 @@ class DataLoss:
 
 def draft_data_loss_update(incident: Incident, *, include_announced: bool = False) -> str:
     """Return a draft about the losses that stakeholders have not been told about, or "" if there are none."""
-    runs = with_plans(scope.get_runs_with_duplicates(incident)).select_related("environment").exclude(approved_at=None)
+    runs = with_plans(get_runs_with_duplicates(incident)).select_related("environment").exclude(approved_at=None)
     losses = [loss for run in runs if run.environment.is_production and (loss := _find_loss(run))]
     if losses and not include_announced and (announced_at := _find_last_announcement(incident)):
         losses = [loss for loss in losses if announced_at < loss.until]

@@ -10,15 +10,15 @@ from datetime import datetime, timedelta
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.health.samples.readings import exceeds_threshold, get_readings
+from apps.health.samples import exceeds_threshold, get_readings
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import format_error_rate
+from apps.incidents.impact import get_environments
+from apps.incidents.models import Incident
+from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState
 from apps.rollbacks.incident_progress import forecast_recovery
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_losses, prefetch_loss_data
 from apps.timeline.models import Visibility
 
 NO_DATA_LOSS_RE = re.compile(
@@ -93,7 +93,7 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
     failing_percents = []
-    for environment in scope.get_environments(incident):
+    for environment in get_environments(incident):
         readings = get_readings(environment, now=now)
         if exceeds_threshold(readings, environment.error_limit_percent):
             failing_percents.append(readings.error_percent or 0)

@@ -11,10 +11,10 @@ from django.utils.datastructures import MultiValueDict
 
 from apps.accounts.models import Person
 from apps.core.exceptions import PermissionResult
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
-from apps.incidents.views.forms import NoteForm
+from apps.incidents.views import NoteForm
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.status_pages.updates.run_status import describe_phase

@@ -13,16 +13,24 @@ from datetime import datetime, timedelta
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.impact import affected, impact_history
-from apps.incidents.impact.environment_status import OPERATIONAL, RECOVERING, EnvironmentStatus, list_statuses
-from apps.incidents.impact.impact_history import ImpactPeriod
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import format_error_rate, rank_suspects
+from apps.incidents.impact import (
+    OPERATIONAL,
+    RECOVERING,
+    EnvironmentStatus,
+    ImpactPeriod,
+    find_current_start,
+    format_component,
+    list_component_marks,
+    list_statuses,
+    list_visible_periods,
+)
+from apps.incidents.models import Incident
+from apps.incidents.page import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState, with_survivor_state
-from apps.rollbacks.progress.chart import ChartData, build_chart
+from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, STILL_OPEN
 from apps.status_pages.updates.milestones import (
@@ -176,7 +184,7 @@ def build_status(
     is_healthy = is_measured and not chart.is_failing
     show_error_rate = chart.is_failing and not incident.resolved_at
 
-    periods = impact_history.list_visible_periods(incident)
+    periods = list_visible_periods(incident)
     if public:
         periods = [period for period in periods if not period.is_internal]
     started_at = periods[0].since if periods else incident.started_at
@@ -197,7 +205,7 @@ def build_status(
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),
         started_at=started_at,
-        since=impact_history.find_current_start(periods) or started_at,  # when the current level of impact began
+        since=find_current_start(periods) or started_at,  # when the current level of impact began
     )
 
 
@@ -292,7 +300,7 @@ def _list_impacts(
 ) -> list[ServiceImpact]:
     """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
-    affected_components = affected.list_component_marks(incident)
+    affected_components = list_component_marks(incident)
     # Show recovery as soon as the error rate is healthy, even before the rollback ends. That rate is measured only
     # for the primary environment, so this applies only if no other is affected.
     is_recovering = incident.state == IncidentState.ROLLING_BACK and is_primary_healthy
@@ -311,7 +319,7 @@ def _list_impacts(
         is_service_name_unambiguous = environment_counts[service.pk] == 1 and status.environment.is_production
         name = service.name if is_service_name_unambiguous else str(status.environment)
         components = [
-            affected.format_component(component.name, impact)
+            format_component(component.name, impact)
             for component_service, component, impact in affected_components
             if component_service == service
         ]

@@ -10,14 +10,14 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments import validation
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.status_pages import events

@@ -11,23 +11,20 @@ from django.utils import timezone
 from django.utils.text import Truncator
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
-from apps.health.samples.readings import get_readings
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.health.samples import get_readings
 from apps.health.status import format_percent
-from apps.incidents.impact import affected, scope
-from apps.incidents.models.incidents import Incident
-from apps.incidents.page.situation import rank_suspects
-from apps.playbooks.definition.effects import EffectKind, predict_kinds
-from apps.playbooks.definition.guidance import Message
-from apps.playbooks.definition.placeholders import iter_names, substitute
-from apps.playbooks.definition.playbook import Definition
+from apps.incidents.impact import describe_affected, get_runs_with_duplicates
+from apps.incidents.models import Incident
+from apps.incidents.page import rank_suspects
+from apps.playbooks.definition import Definition, EffectKind, Message, iter_names, predict_kinds, substitute
 from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook
 from apps.providers import registry
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
-from apps.releases.targets.candidates import find_rollback_target
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
+from apps.releases.targets import find_rollback_target
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_planned_effects
 from apps.status_pages.updates import data_loss
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.status_pages.updates.run_status import with_plans
@@ -58,7 +55,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     If those have none, use the service's published playbooks. Live metrics stay placeholders until `render_template`.
     A draft about any data loss comes first, until the incident is resolved and the loss has been announced.
     """
-    runs = with_plans(scope.get_runs_with_duplicates(incident))
+    runs = with_plans(get_runs_with_duplicates(incident))
     runs = runs.select_related("revision", "target", "previous", "requester")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[str, MessageTemplate] = {}
@@ -149,7 +146,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
         "incident.summary": incident.summary,
-        "incident.affected": affected.describe_affected(incident),
+        "incident.affected": describe_affected(incident),
         "incident.url": base_url + incident.status_url,
         "service.slug": environment.service.slug,
         "service.name": environment.service.name,

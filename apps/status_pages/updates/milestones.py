@@ -14,15 +14,15 @@ from typing import NamedTuple
 
 from django.db.models import Q
 
-from apps.accounts.permissions.visibility import filter_by_visibility
-from apps.deployments.models.environment_kinds import non_production_filter
+from apps.accounts.permissions import filter_by_visibility
+from apps.deployments.models import non_production_filter
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import get_with_duplicates
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import copy_for_viewer
+from apps.incidents.models import Incident
 from apps.rollbacks import events as run_events
 from apps.rollbacks import group_events
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
 from apps.status_pages.updates.run_status import get_noun, with_plans
@@ -172,7 +172,7 @@ def list_merged_milestones(duplicate: Incident, survivor: Incident, *, include_r
     """
     assert duplicate.merged_at is not None
     own = list_milestones(duplicate, include_runs=include_runs)
-    inherited = list_milestones(scope.copy_for_viewer(survivor, duplicate.viewer_visibility), include_runs=include_runs)
+    inherited = list_milestones(copy_for_viewer(survivor, duplicate.viewer_visibility), include_runs=include_runs)
     milestones = [milestone for milestone in own if milestone.name not in RESOLUTIONS]
     milestones.append(Milestone(number=0, name="merged", created_at=duplicate.merged_at))
     milestones += [milestone for milestone in inherited if milestone.created_at >= duplicate.merged_at]

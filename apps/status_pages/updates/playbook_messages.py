@@ -11,13 +11,13 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups.commitments import FollowUp
-from apps.incidents.models.incidents import Incident
+from apps.incidents.follow_ups import FollowUp
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.time_format import format_local_time
 from apps.rollbacks.events import STEP_SUCCEEDED
-from apps.rollbacks.models.runs import Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
+from apps.rollbacks.models import Step
+from apps.rollbacks.planning import PlannedStep, load_planned_steps
 from apps.rollbacks.states import AttemptState, StepState
 from apps.status_pages import events
 from apps.status_pages.updates.posting import lock_incident

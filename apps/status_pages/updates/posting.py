@@ -9,13 +9,13 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from apps.accounts.permissions.actors import Actor, Principal
+from apps.accounts.permissions import Actor, Principal
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups.commitments import FollowUp
-from apps.incidents.models.incidents import Incident
+from apps.incidents.follow_ups import FollowUp
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
 from apps.status_pages.models import Update

@@ -13,8 +13,8 @@ from apps.checklists import lifecycle
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import RESOLVED
-from apps.incidents.impact.environment_status import get_firing_alerts, get_overall_health
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import get_firing_alerts, get_overall_health
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages.events import UPDATE_POSTED
 from apps.status_pages.models import PendingUpdate, Update

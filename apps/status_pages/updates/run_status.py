@@ -6,14 +6,13 @@ from collections.abc import Iterable, Sequence
 
 from django.db.models import QuerySet
 
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.playbooks.definition.effects import Operation
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects
-from apps.rollbacks.planning.effect_types import Effect, EffectOutcome
-from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.playbooks.definition import Operation
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import get_effects, get_planned_effects
+from apps.rollbacks.planning import Effect, EffectOutcome, load_plan
+from apps.rollbacks.progress import list_active_toggles
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.status_pages import status_labels
 from apps.status_pages.status_labels import OPERATIONS, OTHER_OPERATION, PHASES, OperationText

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.incidents.events import DECLARED, REOPENED, SEVERITY_CHANGED
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.playbooks.library import get_definition
 from apps.rollbacks.events import PROPOSED
 from apps.status_pages.updates.posting import lock_incident

@@ -8,10 +8,10 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.exceptions import ApplicationError
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident, Severity
+from apps.incidents.impact import get_environment_ids
+from apps.incidents.models import Incident, Severity
 from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.models import Component, PublicUpdateWaiver, StatusPage, Update
@@ -40,7 +40,7 @@ def get_unannounced_incidents(environment_ids: Collection[UUID]) -> QuerySet[Inc
 def needs_public_decision(incident: Incident) -> bool:
     """Return True if a serious incident affects a public status page but has no public update yet. Two queries."""
     public_status_page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
-    affected_components = Component.objects.filter(environment__in=scope.get_environment_ids(incident))
+    affected_components = Component.objects.filter(environment__in=get_environment_ids(incident))
     public_components = affected_components.filter(Exists(public_status_page))
     # A decision not to publish (a waiver) no longer counts once customers can see the incident.
     has_no_waiver = Q(public_update_waiver=None)

@@ -1,0 +1,2 @@
+from apps.status_pages.views.shared_links import add_privacy_headers
+from apps.status_pages.views.stakeholder_home import render_stakeholder_home

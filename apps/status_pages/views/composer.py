@@ -11,9 +11,8 @@ from django.views.decorators.http import require_POST
 
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
-from apps.incidents.models.incidents import Incident
-from apps.incidents.views.lookup import get_internal_incident
-from apps.incidents.views.notes import submit_note
+from apps.incidents.models import Incident
+from apps.incidents.views import get_internal_incident, submit_note
 from apps.status_pages.updates.forms import AUDIENCES, ComposerForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.updates import get_template_values, submit_update

@@ -13,7 +13,7 @@ from django.utils import timezone
 from django.utils.datastructures import MultiValueDict
 
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.notifications.formats import is_email_provider
 from apps.providers.models import Connection
 from apps.status_pages.models import Component, StatusPage

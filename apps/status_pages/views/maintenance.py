@@ -11,12 +11,11 @@ from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions.checks import may_in_any_scope
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import filter_visible_to, may_in_any_scope
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.deployments.models import ReleaseWindow
 from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component, Maintenance, StatusPage

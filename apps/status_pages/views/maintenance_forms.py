@@ -11,7 +11,7 @@ from django.http import QueryDict
 from django.utils import timezone
 
 from apps.core.local_times import LocalDateTimeField
-from apps.deployments.models.scheduling import ReleaseWindow
+from apps.deployments.models import ReleaseWindow
 from apps.status_pages.maintenance.publishing import Announcement
 from apps.status_pages.models import Component, Maintenance
 

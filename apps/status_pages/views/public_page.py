@@ -20,7 +20,7 @@ from django.utils.feedgenerator import Atom1Feed, Rss201rev2Feed, SyndicationFee
 from django.views.decorators.http import condition, require_GET, require_http_methods
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import NotFoundError
 from apps.core.list_pages import search_list

@@ -13,14 +13,21 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.incidents.models.incidents import Incident
-from apps.incidents.timeline.streams import anonymous_item_stream
-from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.incidents.models import Incident
+from apps.incidents.timeline import anonymous_item_stream
+from apps.incidents.views import get_internal_incident, render_incident_page
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live, shared_links
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.views.forms import LinkForm
-from apps.timeline.live import stream
+from apps.timeline.live import (
+    Topic,
+    bind_credential,
+    build_fragment_response,
+    build_fragment_stream,
+    get_latest_seq,
+    get_resume_seq,
+)
 from apps.timeline.models import Event
 from apps.web.requests import Request
 
@@ -36,7 +43,7 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
     timezone.activate(get_organisation_time_zone(link.organisation))
     context = {
         **live.build_context(incident, oldest_first=live.is_oldest_first(request), audience=link.audience),
-        "cursor": stream.get_latest_seq(link.organisation_id),  # the event after which live updates start
+        "cursor": get_latest_seq(link.organisation_id),  # the event after which live updates start
         "link": link,
         "token": word,
         "can_subscribe": subscriptions.get_email_connection(link.organisation) is not None,
@@ -52,17 +59,17 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
     link = shared_links.resolve_token_cached(word)
     wants_html = request.GET.get("as") == HTML_STREAM_MODE
     if wants_html:
-        topic = stream.Topic(link.organisation_id, live.get_topic_name(request), str(link.incident_id), link.audience)
-        response = stream.build_fragment_stream(topic, allowed=_always_allow)
+        topic = Topic(link.organisation_id, live.get_topic_name(request), str(link.incident_id), link.audience)
+        response = build_fragment_stream(topic, allowed=_always_allow)
     else:
         # If the incident was merged into another, stream that one's events, but only those after the merge.
         incident_id = link.incident.merged_into_id or link.incident_id
-        cursor = max(stream.get_resume_seq(request), _get_last_seq_before_merge(link.incident))
+        cursor = max(get_resume_seq(request), _get_last_seq_before_merge(link.incident))
         response = anonymous_item_stream(
             link.organisation_id, incident_id, link.audience, cursor, allowed=_always_allow
         )
     # The link is the stream's only credential: this closes the stream once the link expires or is revoked.
-    stream.bind_credential(response, live.LINK_ADMISSION, str(link.pk))
+    bind_credential(response, live.LINK_ADMISSION, str(link.pk))
     return response
 
 
@@ -71,7 +78,7 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
 def shared_status_fragment(request: HttpRequest, word: str) -> HttpResponse:
     """Return the page's current fragment without streaming. `word` is the share link's token."""
     link = shared_links.resolve_token(word)
-    response = stream.build_fragment_response(live.get_topic_name(request), link.incident_id, link.audience)
+    response = build_fragment_response(live.get_topic_name(request), link.incident_id, link.audience)
     return add_privacy_headers(response)
 
 

@@ -7,19 +7,19 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.permissions.visibility import get_visibility
+from apps.accounts.permissions import get_visibility
 from apps.core.list_pages import search_queryset
-from apps.incidents.timeline.streams import EXTERNAL, build_access_check, get_member_audience
+from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
 from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, get_incidents
 from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.subscribers.subscriptions import follow_incident
-from apps.timeline.live import stream
+from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
 from apps.web.requests import Request
 
 
 def render_stakeholder_home(request: Request) -> HttpResponse:
-    cursor = stream.get_latest_seq(request.organisation.pk)  # live updates start after this event
+    cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     home = build_home(request.organisation, get_visibility(request.person))
     page = StatusPage.objects.filter(organisation=request.organisation).first()
     offers_subscriptions = page is not None and (page.open or page.mail_id is not None)
@@ -31,14 +31,14 @@ def render_stakeholder_home(request: Request) -> HttpResponse:
 def home_stream(request: Request) -> StreamingHttpResponse:
     """Stream the page's fragment as server-sent events."""
     person = request.person
-    topic = stream.Topic(person.organisation_id, TOPIC, str(person.organisation_id), get_member_audience(person))
-    return stream.build_fragment_stream(topic, allowed=build_access_check(person, EXTERNAL, person))
+    topic = Topic(person.organisation_id, TOPIC, str(person.organisation_id), get_member_audience(person))
+    return build_fragment_stream(topic, allowed=build_access_check(person, EXTERNAL, person))
 
 
 @require_GET
 def home_poll(request: Request) -> HttpResponse:
     """Polling fallback for `home_stream`."""
-    return stream.build_fragment_response(TOPIC, request.organisation.pk, get_member_audience(request.person))
+    return build_fragment_response(TOPIC, request.organisation.pk, get_member_audience(request.person))
 
 
 @require_GET

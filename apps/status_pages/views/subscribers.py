@@ -11,7 +11,7 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.core.list_pages import search_queryset
 from apps.status_pages.models import Subscription
 from apps.status_pages.subscribers import subscriptions

@@ -9,10 +9,10 @@ from django.urls import reverse
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.authentication import rate_limits
+from apps.accounts.authentication import get_client_ip
 from apps.accounts.models import Organisation
 from apps.core.exceptions import ApplicationError, NotFoundError
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.status_pages.models import Component, Link, Subscription
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import subscriptions
@@ -114,7 +114,7 @@ def _handle_subscribe_form(
     }
     if request.method == "POST" and form.is_valid():
         try:
-            subscriptions.enforce_ip_rate_limit(rate_limits.get_client_ip(request))
+            subscriptions.enforce_ip_rate_limit(get_client_ip(request))
             subscriptions.request_subscription(
                 organisation,
                 form.cleaned_data["address"],

@@ -13,10 +13,10 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm, capture_form_errors
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
-from apps.incidents.timeline.streams import EXTERNAL, build_access_check, get_member_audience
-from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident, render_incident_page
+from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
+from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
 from apps.status_pages.models import PendingUpdate
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live
@@ -25,7 +25,7 @@ from apps.status_pages.updates import approval, corrections, data_loss, lifecycl
 from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.forms import CorrectionForm
-from apps.timeline.live import stream
+from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
 from apps.web.requests import Request
 
 
@@ -35,7 +35,7 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     context = {
         **live.build_context(incident, oldest_first=live.is_oldest_first(request)),
-        "cursor": stream.get_latest_seq(request.organisation.pk),  # the event after which live updates start
+        "cursor": get_latest_seq(request.organisation.pk),  # the event after which live updates start
         "can_see_internal": can_see_internal(request.person, incident),
         "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
         "unsubscribe_url": subscriptions.get_unsubscribe_url(request.person, incident),
@@ -56,19 +56,17 @@ def follow_incident(request: Request, pk: UUID) -> HttpResponse:
 def status_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
     """Stream the status page's fragments as server-sent events."""
     incident = get_incident_or_404(request, pk, allow_merged=True)
-    topic = stream.Topic(
+    topic = Topic(
         request.organisation.pk, live.get_topic_name(request), str(incident.pk), get_member_audience(request.person)
     )
-    return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, EXTERNAL, incident))
+    return build_fragment_stream(topic, allowed=build_access_check(request.person, EXTERNAL, incident))
 
 
 @require_GET
 def status_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Return the status page's current fragment without streaming."""
     incident = get_incident_or_404(request, pk, allow_merged=True)
-    return stream.build_fragment_response(
-        live.get_topic_name(request), incident.pk, get_member_audience(request.person)
-    )
+    return build_fragment_response(live.get_topic_name(request), incident.pk, get_member_audience(request.person))
 
 
 @require_http_methods(["GET", "POST"])

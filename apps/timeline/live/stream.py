@@ -18,29 +18,11 @@ from django.http.response import HttpResponseBase
 from apps.timeline.live.hub import (
     StreamCredential,
     Viewer,
-    credential_validator,
     get_hub,
     require_credential_validator,
 )
-from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, event_feed, get_latest_seq, live_topic
+from apps.timeline.live.topics import RENDERERS, Topic
 from apps.timeline.models import Event
-
-__all__ = [
-    "EVENT_PAGE_SIZE",
-    "RENDERERS",
-    "StreamCredential",
-    "Topic",
-    "as_json",
-    "build_event_stream",
-    "build_fragment_stream",
-    "build_unbuffered_response",
-    "credential_validator",
-    "event_feed",
-    "format_frame",
-    "get_latest_seq",
-    "get_resume_seq",
-    "live_topic",
-]
 
 HEARTBEAT_SECONDS = 4.0
 PERMISSION_CHECK_SECONDS = 60.0

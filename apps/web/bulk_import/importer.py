@@ -9,7 +9,7 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.exceptions import PermissionResult
 from apps.web.bulk_import.columns import Column, format_column_name
 from apps.web.bulk_import.table import Row

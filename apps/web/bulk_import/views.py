@@ -9,7 +9,7 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.authentication.reauthentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.forms import add_form_error
 from apps.web.bulk_import.forms import ImportConfirmationForm, ImportForm

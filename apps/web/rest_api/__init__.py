@@ -3,7 +3,7 @@
 An app's `api.py`:
 
     from ninja import Query, Router, Status
-    from apps.accounts import rest_api
+    from apps.web import rest_api
     router = Router(tags=["incidents"])
     class NewIncident(rest_api.Body):                  # unknown fields are rejected by name
         title: str = Field(min_length=1, max_length=200)
@@ -53,7 +53,7 @@ Conventions:
 - `has_recent_sign_in(request)` is true for a token with the `approve` scope.
 """
 
-from apps.accounts.authentication.token_format import ADMIN, APPROVE, READ, WRITE
+from apps.accounts.authentication import ADMIN, APPROVE, READ, WRITE
 from apps.core.api.bodies import (
     AS_MINUTES,
     Body,
@@ -78,50 +78,7 @@ from apps.core.pagination import paginate_list
 from apps.web.rest_api.bearer import BearerAuth, ServiceAccount, get_actor, require_person, require_scope
 from apps.web.rest_api.csv_files import csv_response, record_download
 from apps.web.rest_api.idempotency import created_with_secret, idempotent, idempotent_after_reading
-from apps.web.rest_api.pagination import get_keyset_page, paginate, paginate_history
+from apps.web.rest_api.pagination import get_keyset_page, paginate, paginate_history, paginate_pinned_first
 from apps.web.rest_api.pending_changes import PendingChangesResponse, PendingChangeSummary
-from apps.web.rest_api.references import get_or_404, resolve_reference
-
-__all__ = [
-    "ADMIN",
-    "APPROVE",
-    "AS_MINUTES",
-    "READ",
-    "WRITE",
-    "BearerAuth",
-    "Body",
-    "BodyTooLargeError",
-    "Formerly",
-    "Listing",
-    "Minutes",
-    "OneOf",
-    "Page",
-    "PendingChangeSummary",
-    "PendingChangesResponse",
-    "PreciseTimestamp",
-    "RateLimitError",
-    "ResponseSchema",
-    "ServiceAccount",
-    "Timestamp",
-    "UnauthenticatedError",
-    "UnsupportedEncodingError",
-    "add_deprecated_names",
-    "created_with_secret",
-    "csv_response",
-    "error_to_problem",
-    "exceeds_json_limits",
-    "get_actor",
-    "get_keyset_page",
-    "get_or_404",
-    "idempotent",
-    "idempotent_after_reading",
-    "paginate",
-    "paginate_history",
-    "paginate_list",
-    "parse_json",
-    "problem_response",
-    "record_download",
-    "require_person",
-    "require_scope",
-    "resolve_reference",
-]
+from apps.web.rest_api.references import get_or_404, get_viewer, resolve_reference
+from apps.web.rest_api.tokens import SCIM_SCOPE, authenticate, count_call

@@ -8,10 +8,9 @@ from django.http import HttpRequest
 from ninja.security import HttpBearer
 
 from apps.accounts import permission_codes
-from apps.accounts.authentication import mfa_policy
-from apps.accounts.authentication.token_format import ADMIN, APPROVE, READ, WRITE
+from apps.accounts.authentication import ADMIN, APPROVE, READ, WRITE, may_proceed_under_mfa_policy
 from apps.accounts.models import Person, Token
-from apps.accounts.permissions.actors import Principal, ServiceAccount
+from apps.accounts.permissions import Principal, ServiceAccount
 from apps.core.api.problems import UnauthenticatedError
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.timeline.isolation import row_security
@@ -63,7 +62,7 @@ class BearerAuth(HttpBearer):
         untyped_request.actor = api_token.person or _build_service_account(api_token)
         row_security.set_tenant(api_token.organisation_id)
         if api_token.person is not None:
-            mfa_policy.may_proceed_under_mfa_policy(api_token.person).raise_if_denied()
+            may_proceed_under_mfa_policy(api_token.person).raise_if_denied()
 
         # `is_read_only` marks an endpoint that uses POST but changes nothing.
         is_write = request.method not in SAFE_METHODS and not self.is_read_only

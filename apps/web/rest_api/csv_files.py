@@ -10,7 +10,7 @@ from django.http import HttpResponse
 
 from apps.accounts.events import FILE_DOWNLOADED
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.csv_files import as_csv
 from apps.timeline.audit_log import record_event
 

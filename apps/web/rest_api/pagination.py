@@ -7,7 +7,7 @@ from collections.abc import Callable
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest
 
-from apps.accounts.permissions.visibility import filter_by_visibility, get_visibility
+from apps.accounts.permissions import filter_by_visibility, get_visibility
 from apps.core.api.responses import ItemT, Page
 from apps.core.list_pages import ListPage, update_query_string
 from apps.core.pagination import DEFAULT_LIMIT, KeysetPage, ModelT, read_keyset_page

@@ -8,8 +8,7 @@ from django.core.exceptions import ObjectDoesNotExist, ValidationError
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_visible_to
+from apps.accounts.permissions import Principal, filter_visible_to
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.web.requests import Request
 

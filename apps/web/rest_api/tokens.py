@@ -10,8 +10,7 @@ from django.db.models import F, Q
 from django.http import HttpRequest
 from django.utils import timezone
 
-from apps.accounts.authentication import attempt_counter, rate_limits
-from apps.accounts.authentication.token_format import hash_secret
+from apps.accounts.authentication import count_attempt, get_attempt_count, get_client_ip, hash_secret
 from apps.accounts.models import Token
 from apps.core.api.problems import RateLimitError
 
@@ -37,8 +36,8 @@ def authenticate(raw_token: str, request: HttpRequest, *, for_scim: bool = False
         _count_failure(request)
         return None
 
-    guess_counter_key = f"wrong-secrets:{prefix}:{rate_limits.get_client_ip(request)}"
-    if attempt_counter.get_attempt_count(guess_counter_key) >= MAX_GUESSES:
+    guess_counter_key = f"wrong-secrets:{prefix}:{get_client_ip(request)}"
+    if get_attempt_count(guess_counter_key) >= MAX_GUESSES:
         raise _build_rate_limit_error(
             GUESS_WINDOW, "Too many failed authentication attempts for this token from your IP address."
         )
@@ -48,7 +47,7 @@ def authenticate(raw_token: str, request: HttpRequest, *, for_scim: bool = False
         return token if is_valid(token) and is_expected_type else None
 
     # The token exists but the secret is wrong. Count that against the token's and the IP address's limits.
-    attempt_counter.count_attempt(guess_counter_key, GUESS_WINDOW)
+    count_attempt(guess_counter_key, GUESS_WINDOW)
     _count_failure(request)
     return None
 
@@ -97,8 +96,8 @@ def _find_by_prefix(prefix: str) -> Token | None:
 
 
 def _count_failure(request: HttpRequest) -> None:
-    client_ip = rate_limits.get_client_ip(request)
-    failure_count = attempt_counter.count_attempt(f"failed-tokens:{client_ip}", RATE_LIMIT_WINDOW)
+    client_ip = get_client_ip(request)
+    failure_count = count_attempt(f"failed-tokens:{client_ip}", RATE_LIMIT_WINDOW)
     if failure_count > MAX_FAILURES_PER_WINDOW:
         raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many requests with invalid tokens.")
 

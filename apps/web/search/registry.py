@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from django.db.models import TextChoices
 
-from apps.accounts.permissions.actors import Principal
+from apps.accounts.permissions import Principal
 from apps.core.discovery import Registry
 from apps.core.pickers.normalisation import normalise_name
 from apps.web.search.query import SearchQuery

@@ -5,13 +5,13 @@ from datetime import timedelta
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.events import AUTO_START_DENIED
 from apps.detection.models import Watch
 from apps.playbooks.models import Revision
 from apps.releases.tracking import host_polling
 from apps.releases.verification import polling
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.acceptance.world import BAD_RELEASE, GOOD_RELEASE, WorldOptions
 from tests.detection.support.automatic_rollback import poll_watch_now

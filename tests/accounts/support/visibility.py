@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Person
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle
 from apps.releases.marking import mark_good
 from apps.releases.tracking import host_polling

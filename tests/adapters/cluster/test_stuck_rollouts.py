@@ -9,12 +9,12 @@ import pytest
 from django.urls import reverse
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.incidents.page.situation import rank_suspects
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.targets.candidates import find_rollback_target, resolve_target
 from apps.rollbacks.lifecycle import is_stale
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop

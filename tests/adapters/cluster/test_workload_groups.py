@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents.page.situation import rank_suspects
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.adapters.kubernetes import client
 from rollback_portal.adapters.kubernetes.groups import members as group_members
 from rollback_portal.adapters.kubernetes.workloads import rollout

@@ -3,7 +3,7 @@
 from typing import Any
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.adapters.hosts.driver import HostDriver

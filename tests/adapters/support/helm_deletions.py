@@ -8,7 +8,7 @@ from pathlib import Path
 from apps.deployments.services import lifecycle
 from apps.releases.targets import hosted_releases
 from apps.releases.tracking import host_polling
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.adapters.cluster.conftest import Shop
 from tests.adapters.support.helm import run_helm

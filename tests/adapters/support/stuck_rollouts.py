@@ -6,9 +6,9 @@ import socket
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.playbooks.shipped import PLAYBOOKS_DIR
 from apps.releases.marking import mark_good
 from apps.releases.tracking import host_polling

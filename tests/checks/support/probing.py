@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from apps.checks import probe
 from apps.core.clock import database_now
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.health.models import ProbeRound
 from apps.health.probes import http
 

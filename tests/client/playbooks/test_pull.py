@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from apps.playbooks.lifecycle import revisions, upkeep
+from apps.playbooks import lifecycle
+from apps.playbooks.lifecycle import upkeep
 from rollback_portal.client.playbooks.merge import merge
 from tests.accounts.factories import TokenFactory
 from tests.client.playbooks.conftest import (
@@ -27,7 +28,7 @@ WEB_PATH = Path("playbooks/web.yaml")
 
 @pytest.fixture
 def published(mavericks, rae, ivo):
-    return revisions.publish(revisions.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
+    return lifecycle.publish(lifecycle.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
 
 
 def get_statuses(result):
@@ -35,7 +36,7 @@ def get_statuses(result):
 
 
 def test_pull_writes_exact_bytes_and_skips_retired_playbooks(playbook, published, mavericks, rae):
-    upkeep.retire(revisions.create_draft(mavericks, by=rae, content=API).playbook, by=rae, reason="Unused")
+    upkeep.retire(lifecycle.create_draft(mavericks, by=rae, content=API).playbook, by=rae, reason="Unused")
     assert get_statuses(playbook("pull", "--json")) == (0, ["skipped", "created"])
     assert WEB_PATH.read_bytes() == WEB.encode()
     assert get_statuses(playbook("pull", "api.yml", "--json")) == (0, ["created"])
@@ -71,7 +72,7 @@ def test_pull_resolves_the_conflict_after_a_reverted_edit(playbook, published, r
 
 
 def test_token_of_another_organisation_is_rejected(playbook, published, mallory):
-    revisions.create_draft(mallory.organisation, by=mallory, content=SLOWER)
+    lifecycle.create_draft(mallory.organisation, by=mallory, content=SLOWER)
     token = TokenFactory(person=mallory, scopes=["admin"])
     playbook("pull")
     assert [playbook(command, token=token).code for command in ("pull", "check", "diff", "push")] == [2] * 4

@@ -8,7 +8,8 @@ import shutil
 import pytest
 
 from apps.approvals.models import ApprovalRequest
-from apps.playbooks.lifecycle import revisions, upkeep
+from apps.playbooks import lifecycle
+from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.models import GitSource, Playbook, Revision
 from apps.timeline.models import Event
 from rollback_portal.client.playbooks import push
@@ -126,7 +127,7 @@ def test_browser_edit_stops_push_until_it_is_pulled(playbook, repository, rae, i
     playbook("push")
     draft = edit_in_browser(SLOWER, rae)
     if is_published:
-        revisions.publish(draft, by=rae, comment="Slower")
+        lifecycle.publish(draft, by=rae, comment="Slower")
     commit(RENAMED)
     conflict = get_conflict(playbook("push", "--json"))
     assert (conflict["code"], conflict["changed_by"], "240" in str(conflict["changes"])) == (
@@ -147,7 +148,7 @@ def test_publishing_skips_drafts_that_were_only_pulled(playbook, repository, mav
     commit(WEB)
     playbook("push", "--publish")
     edit_in_browser(SLOWER, rae)
-    revisions.create_draft(mavericks, by=rae, content=API.replace("slug: api", "slug: unread"))
+    lifecycle.create_draft(mavericks, by=rae, content=API.replace("slug: api", "slug: unread"))
     playbook("pull")
     commit(API.replace("180", "200"), "api.yaml")
 
@@ -167,7 +168,7 @@ def test_publishing_skips_drafts_that_were_only_pulled(playbook, repository, mav
 
 
 def test_invalid_pulled_draft_does_not_block_publishing(playbook, repository, mavericks, rae):
-    revisions.create_draft(mavericks, by=rae, content=API.replace("hosting.rollback", "hosting.unfinished"))
+    lifecycle.create_draft(mavericks, by=rae, content=API.replace("hosting.rollback", "hosting.unfinished"))
     playbook("pull")
     commit(WEB)
     assert playbook("push", "--publish").code == 0
@@ -209,11 +210,11 @@ def test_forced_push_keeps_the_browser_draft(playbook, rae):
 
 
 def test_restoring_the_pulled_text_is_still_an_edit(playbook, repository, mavericks, rae):
-    first = revisions.publish(revisions.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
+    first = lifecycle.publish(lifecycle.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
     playbook("pull")
     commit(RENAMED)
     assert playbook("push", "--publish").code == 0
-    revisions.restore(first, by=rae)
+    lifecycle.restore(first, by=rae)
     commit(RENAMED.replace("180", "240"))
     assert get_conflict(playbook("push", "--json"))["code"] == "edited_in_portal"
 
@@ -231,13 +232,13 @@ def test_discarded_draft_is_pushed_again(playbook, rae):
     playbook("push", "--publish")
     write(RENAMED)
     playbook("push")
-    revisions.discard(Revision.objects.get(number=2), by=rae)
+    lifecycle.discard(Revision.objects.get(number=2), by=rae)
     assert playbook("pull", "--json").files[0]["status"] == "kept"
     assert (playbook("push").code, list_contents()) == (0, [WEB, RENAMED])
 
 
 def test_first_push_over_an_existing_playbook(playbook, repository, mavericks, rae):
-    revisions.create_draft(mavericks, by=rae, content=WEB)
+    lifecycle.create_draft(mavericks, by=rae, content=WEB)
     commit(RENAMED)
     conflict = get_conflict(playbook("push", "--json"))
     assert (conflict["code"], conflict["changed_by"]) == ("not_linked", ["Rae"])
@@ -277,7 +278,7 @@ def test_repeated_old_job_is_rejected_without_git(playbook, folder, monkeypatch)
 
 
 def test_stale_copy_outside_git_is_rejected(playbook, mavericks, rae):
-    revisions.publish(revisions.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
+    lifecycle.publish(lifecycle.create_draft(mavericks, by=rae, content=WEB), by=rae, comment="First")
     playbook("pull")
     shutil.copytree("playbooks", "copy")
     write(RENAMED, "../copy/web.yaml")

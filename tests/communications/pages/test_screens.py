@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
 from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
@@ -48,7 +48,7 @@ def test_template_is_previewed_while_typing(browser, base_url, author, published
 def test_long_template_is_editable_without_javascript(browser, base_url, author):
     name = "W" * 120
     content = CONTENT.replace("Started", name).replace("Back", name).replace("Starting now", "W" * 200)
-    revisions.create_draft(author.organisation, by=author, content=content)
+    lifecycle.create_draft(author.organisation, by=author, content=content)
     page = sign_in(browser, base_url, author, "phone", java_script_enabled=False)
     page.goto(EDITOR_URL)
     page.get_by_role("link", name=name).click()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.status_pages.models import StatusPage
 from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
@@ -45,8 +45,8 @@ def test_most_severe_incident_leads_even_if_unpublished(open_status_page, enviro
 
 def test_ongoing_outage_leads_over_a_newer_monitored_incident(environment, stella, browser_for):
     ongoing, monitored = IncidentFactory.create_batch(2, environment=environment, severity="P1")
-    operations.start_recovery(monitored)
-    operations.start_monitoring(monitored)
+    lifecycle.start_recovery(monitored)
+    lifecycle.start_monitoring(monitored)
     response = browser_for(stella).get("/")
     assert response.context["home"].status.incident == ongoing
 
@@ -70,14 +70,14 @@ def test_restricted_viewer_sees_only_their_services(open_status_page, mail, inci
 
 def test_outdated_update_is_shown_with_the_current_phase(incident, ian, stella, browser_for):
     post_update(incident, by=ian, audience="stakeholder", text="We are looking into it.")
-    operations.start_recovery(incident)
+    lifecycle.start_recovery(incident)
     assert b"We are working to restore" in browser_for(stella).get("/").content
 
 
 def test_public_placeholder_update_follows_the_status(open_status_page, environment):
     incident = IncidentFactory(environment=environment, externally_visible=True)
-    operations.start_recovery(incident)
-    operations.start_monitoring(incident)
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
     page = public_page.build_page(open_status_page)
     assert page.state == "recovering"
     assert [entry.phase for entry in page.ongoing[0].entries] == ["monitoring"]

@@ -6,7 +6,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import Rule
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory
 
 

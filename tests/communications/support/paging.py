@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.communications.delivery import deliver_pages
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.notifications.models import Notification
 from apps.paging import alert_paging, external_pagers, lifecycle
 from apps.paging.models import Page

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
@@ -35,5 +35,5 @@ def author(environment):
 
 @pytest.fixture
 def published(environment):
-    draft = revisions.create_draft(environment.organisation, by=SYSTEM, content=CONTENT)
-    return revisions.publish(draft, by=SYSTEM, comment="First")
+    draft = lifecycle.create_draft(environment.organisation, by=SYSTEM, content=CONTENT)
+    return lifecycle.publish(draft, by=SYSTEM, comment="First")

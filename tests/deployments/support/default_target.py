@@ -1,7 +1,7 @@
 """Helpers shared by `test_default_target.py` and related tests."""
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.timeline.audit_log import SYSTEM, record_event
 
 

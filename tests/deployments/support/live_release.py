@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from apps.accounts.models import Organisation
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from rollback_portal.simulators import Simulators

@@ -6,7 +6,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.gate import redeployment
 
 CAUSE = {"root_cause": "The signing key was read twice.", "evidence": "Fixed in 4be1; tests 812 to 815 added."}

@@ -7,7 +7,7 @@ import pytest
 from apps.accounts import grants
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness.deploy_gate import evaluate_gate
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant

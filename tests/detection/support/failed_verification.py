@@ -3,7 +3,7 @@
 from django.db import transaction
 
 from apps.deployments import events
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.people.roles.changes import create_role, set_grant
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events

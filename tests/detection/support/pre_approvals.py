@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.incidents.lifecycle import operations
-from apps.incidents.models.incidents import Incident
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
 
 
 def declare_incident(scenario: Any) -> Incident:
     location = {"service": scenario.environment.service, "environment": scenario.environment}
-    return operations.declare(scenario.organisation, by=SYSTEM, title="It fails", severity="P1", **location)
+    return lifecycle.declare(scenario.organisation, by=SYSTEM, title="It fails", severity="P1", **location)

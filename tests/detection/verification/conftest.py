@@ -10,7 +10,7 @@ import pytest
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
-from apps.deployments.models.live_sources import SOURCE_HOST
+from apps.deployments.models import SOURCE_HOST
 from apps.deployments.services.locks import lock_environment
 from apps.health.probes import http
 from apps.releases.tracking.live_release import set_live

@@ -5,10 +5,10 @@ from unittest import mock
 import pytest
 
 from apps.core.clock import frozen_at
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
-from apps.incidents.lifecycle import operations as incidents
 from apps.releases.targets.eligibility import get_eligibility
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.public_url import get_observation, record_probe_hour

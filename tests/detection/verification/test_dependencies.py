@@ -2,7 +2,7 @@
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation
 from apps.health.window import MINUTE
 from apps.notifications.models import Notification

@@ -5,10 +5,10 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope, scope_changes
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.portal.database.clock_jumps import reschedule_after_jump
 from apps.releases.marking import mark_unfit
 from apps.releases.verification import interference

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import frozen_at
-from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.models import MonitoringChange
 from apps.deployments.services import lifecycle
 from apps.health.models import VerificationSample
 from apps.notifications.models import Notification

@@ -9,7 +9,7 @@ from django.db import connection
 from django.utils import timezone
 
 from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.portal.database.retention import RETENTION_RULES
 from apps.releases.verification import observations, polling, sampling

@@ -9,11 +9,11 @@ from django.utils import timezone
 
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.drills.models import Drill
 from apps.drills.unattended import results, schedules, starting
 from apps.notifications.models import Notification
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

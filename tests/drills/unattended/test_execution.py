@@ -10,18 +10,18 @@ from django.utils import timezone
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models.services import Deployment, Pin
+from apps.deployments.models import Deployment, Pin
 from apps.deployments.services import lifecycle as deployments
 from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule
 from apps.drills.unattended import results, schedules, starting
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import proposing
 from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
@@ -176,7 +176,7 @@ def test_run_is_cancelled_if_production_starts_to_use_its_connection(scenario):
 def test_run_that_is_blocked_for_too_long_is_cancelled(scenario):
     scenario.schedule()
     drill = scenario.start_drill()
-    freezes.freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
+    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
     Drill.objects.update(started_at=timezone.now() - timedelta(hours=3))
     results.follow_running_drills()
     assert scenario.finish_drill(drill).is_skipped
@@ -210,7 +210,7 @@ def test_drill_of_a_crashed_worker_is_skipped_and_not_started_again(scenario, mo
 
     scenario.schedule()
     with monkeypatch.context() as patch, pytest.raises(SystemExit):
-        patch.setattr(proposing, "prepare", crash)
+        patch.setattr(proposals, "prepare", crash)
         starting.start_due_drills()
     assert (starting.start_due_drills(), results.follow_running_drills()) == (0, 0)
     Drill.objects.update(started_at=timezone.now() - timedelta(minutes=16))
@@ -220,13 +220,13 @@ def test_drill_of_a_crashed_worker_is_skipped_and_not_started_again(scenario, mo
 
 
 def test_revocation_during_planning_prevents_the_start(scenario, monkeypatch):
-    schedule, prepare = scenario.schedule(), proposing.prepare
+    schedule, prepare = scenario.schedule(), proposals.prepare
 
     def prepare_and_revoke(*args, **kwargs):
         schedules.revoke(schedule, by=scenario.ava)
         return prepare(*args, **kwargs)
 
-    monkeypatch.setattr(proposing, "prepare", prepare_and_revoke)
+    monkeypatch.setattr(proposals, "prepare", prepare_and_revoke)
     assert scenario.start_drill().is_skipped
     assert not Rollback.objects.exists()
     assert_restored(scenario)

@@ -8,7 +8,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.drills.models import DrillSchedule
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.drills.support.preconditions import update_pre_approval
 from tests.drills.unattended.conftest import PLAYBOOK
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from django.utils import timezone
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import lifecycle as deployments
 from apps.drills import lifecycle
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.providers.connections import lifecycle as connections

@@ -15,19 +15,19 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment
 from apps.deployments.scheduling import reservations
 from apps.deployments.services import lifecycle as deployments
 from apps.detection import pre_approvals
 from apps.detection.models import PreApproval
 from apps.drills.models import Drill, DrillSchedule
 from apps.drills.unattended import preconditions, schedules, starting
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.releases.tracking.live_release import record_went_live
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.approvals.baseline import approve_configuration
 from tests.drills.support.preconditions import update_pre_approval
@@ -53,13 +53,13 @@ def share_flags_with_production(scenario):
 
 
 def freeze(scenario, stops):
-    freezes.freeze(scenario.organisation, by=scenario.rae, stops=stops, scope="organisation", reason="Stop")
+    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops=stops, scope="organisation", reason="Stop")
 
 
 def propose_another_run(scenario):
     incident = declare_incident(scenario.environment)
     revision = PreApproval.objects.get().revision
-    proposing.propose(*proposing.prepare(incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={}))
+    proposals.propose(*proposals.prepare(incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={}))
     incidents.resolve(incident, by=SYSTEM)
     Deployment.objects.update(verification_state="inconclusive")  # the resolution has queued another verification
 
@@ -222,10 +222,10 @@ def test_database_blocks_a_drill_that_its_pre_approval_does_not_cover(scenario, 
     def prepare(**options):
         revision = schedule.pre_approval.revision
         options = {"automatic": True, "is_unattended_drill": True, "target": scenario.good, **options}
-        return proposing.prepare(drill.incident, by=scenario.rae, revision=revision, inputs={}, **options)
+        return proposals.prepare(drill.incident, by=scenario.rae, revision=revision, inputs={}, **options)
 
     def start(plan):
-        pre_approvals.grant_start(proposing.propose(*plan), schedule.pre_approval)
+        pre_approvals.grant_start(proposals.propose(*plan), schedule.pre_approval)
 
     def assert_denied(reason, plan, change=lambda: None):
         with pytest.raises(ApplicationError, match=reason), transaction.atomic():

@@ -9,11 +9,11 @@ from typing import Any
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person
 from apps.communications.incidents.routes import create_route
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.people.on_call.rotations import set_rotation
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers import subscriptions
 from apps.timeline.audit_log import SYSTEM

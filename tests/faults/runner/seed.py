@@ -8,7 +8,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.services import lifecycle as deployments
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Runner
 from apps.providers.runners import lifecycle as runners

@@ -13,7 +13,7 @@ from apps.approvals.rules.evaluation import evaluate_policy
 from apps.core.exceptions import ForbiddenError
 from apps.people.provisioning import NO_APPROVER_MESSAGE
 from apps.people.roles import directory_groups
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

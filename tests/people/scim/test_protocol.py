@@ -205,6 +205,6 @@ def test_rate_limit_returns_scim_error(idp, monkeypatch):
 
 @pytest.mark.parametrize(("error_class", "status"), [(RuntimeError, 500), (OperationalError, 503)])
 def test_server_failure_returns_scim_error(idp, monkeypatch, error_class, status):
-    monkeypatch.setattr(tokens, "authenticate", Mock(side_effect=error_class("hunter2")))
+    monkeypatch.setattr("apps.web.rest_api.authenticate", Mock(side_effect=error_class("hunter2")))
     idp.client.raise_request_exception = False
     assert "hunter2" not in idp.send("get", "Users", status=status)["detail"]

@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person
-from apps.deployments.services import lifecycle as deployments
+from apps.deployments.freezes.lifecycle import start_freeze
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
@@ -26,7 +26,7 @@ Action = tuple[str, dict[str, Any]]
 def object_ids(team: Organisation, ada: Person, rae: Person, sam: Person) -> dict[str, Any]:
     """IDs of the objects that the actions target."""
     create_production_environment(team)
-    freeze = deployments.start_freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Investigating")
+    freeze = start_freeze(team, by=rae, stops="rollbacks", scope="organisation", reason="Investigating")
     lifecycle.deactivate_person(sam, by=ada)
     return {"rae": rae.pk, "deactivated": sam.pk, "freeze": freeze.pk, "admin": ada.pk}
 

@@ -22,7 +22,7 @@ from playwright.sync_api import expect
 from apps.accounts import lifecycle
 from apps.accounts.models import GroupMapping, Person, Role, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
-from apps.accounts.permissions.checks import may
+from apps.accounts.permissions import may
 from apps.people.roles import directory_groups
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks import library
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import library, lifecycle
 from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, open_page, read_content, read_draft
 
@@ -20,7 +19,7 @@ def start_from(person, old, new):
 def test_replaced_draft_with_the_same_number_is_not_published_unseen(rae, kim, playbook):
     open_page(rae, "steps/2/").type({"with-prefix": "asset:"})
     seen = library.find_latest_draft(playbook)
-    revisions.discard(seen, by=kim)
+    lifecycle.discard(seen, by=kim)
     open_page(kim, "steps/2/").type({"with-prefix": "session:"})
     assert seen.content_hash not in browser_for(rae).get("/playbooks/flush/revisions/2/").text
     data = {"comment": "Assets.", "edits": 0, "content_hash": seen.content_hash}

@@ -6,9 +6,8 @@ import random
 
 import pytest
 
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import step_actions
-from apps.playbooks.lifecycle import revisions
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, open_page, read_content, read_draft
 
 pytestmark = pytest.mark.usefixtures("playbook")
@@ -95,7 +94,7 @@ def test_yaml_comments_merge_with_a_form_edit(rae, kim):
 def test_edit_after_publication_starts_the_next_draft(rae, kim, playbook):
     second = open_page(kim, "sections/about/")
     open_page(rae, "sections/about/").type({"owner": "Platform"})
-    revisions.publish(library.find_latest_draft(playbook), by=rae, comment="Add an owner.")
+    lifecycle.publish(library.find_latest_draft(playbook), by=rae, comment="Add an owner.")
     assert second.type({"owner": "Support"}) == 409
     assert "Rae Platform" in second.text
     assert second.type({"owner": "", "summary": "Clears the cache."}) == 200

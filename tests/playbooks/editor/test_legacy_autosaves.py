@@ -6,10 +6,10 @@ import pytest
 from django.utils import timezone
 
 from apps.people.users.erasure import erase
-from apps.playbooks import library
+from apps.playbooks import library, lifecycle
 from apps.playbooks.editor import drafts
 from apps.playbooks.legacy_autosaves import migrate_all
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import AutosavedForm, GitSource, Playbook, Revision
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -90,7 +90,7 @@ def test_only_changed_input_starts_a_draft(playbook, kim, page, fields, changed_
 
 def test_order_of_checkboxes_is_not_a_change(mavericks, kim):
     content = CONTENT + "reviewers: [technical-lead, admin]\n"
-    draft = revisions.create_draft(mavericks, by=kim, content=content)
+    draft = lifecycle.create_draft(mavericks, by=kim, content=content)
     store(kim, draft.playbook, "parts/about", ABOUT | {"reviewers": ["admin", "technical-lead"]})
     migrate_all()
     assert read_content() == content
@@ -137,8 +137,8 @@ def test_protected_playbook_is_unchanged(playbook, kim, state):
     if state == "review":
         PersonFactory(organisation=kim.organisation, roles=["technical-lead"])
         approve_configuration()
-        draft = revisions.create_draft(kim.organisation, by=kim, content=CONTENT + "reviewers: [technical-lead]\n")
-        revisions.publish(draft, by=kim, comment="Require a review.")
+        draft = lifecycle.create_draft(kim.organisation, by=kim, content=CONTENT + "reviewers: [technical-lead]\n")
+        lifecycle.publish(draft, by=kim, comment="Require a review.")
     elif state == "retired":
         Playbook.objects.filter(pk=playbook.pk).update(retired_at=timezone.now(), retirement_reason="Replaced")
     else:

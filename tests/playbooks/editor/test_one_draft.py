@@ -7,9 +7,9 @@ from django.urls import reverse
 
 from apps.accounts import grants
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, SEE_INTERNAL
-from apps.playbooks import events, library
+from apps.playbooks import events, library, lifecycle
 from apps.playbooks.editor import sections
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks.lifecycle import review
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.playbooks.conftest import browser_for
@@ -104,7 +104,7 @@ def test_examples_and_instructions_of_a_new_step(rae):
 
 def test_only_a_change_withdraws_the_review(rae, kim, playbook):
     open_page(rae, "sections/about/").type({"reviewers": ["reliability-partner"]})
-    draft = revisions.publish(library.find_latest_draft(playbook), by=rae, comment="Add a reviewer.")
+    draft = lifecycle.publish(library.find_latest_draft(playbook), by=rae, comment="Add a reviewer.")
     page = open_page(kim, "steps/2/")
     assert "Any change withdraws the review request" in page.text
     assert page.press(operation="dry_run") == 200

@@ -12,8 +12,9 @@ from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import ApplicationError
+from apps.playbooks import lifecycle
 from apps.playbooks.editor.sections import SECTIONS_BY_SLUG
-from apps.playbooks.lifecycle import review, revisions
+from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Document, Revision
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import ServiceFactory
@@ -38,13 +39,13 @@ TAB_PATHS = [
 
 @pytest.fixture
 def published(rae: Person) -> Revision:
-    draft = revisions.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK)
-    return revisions.publish(draft, by=rae, comment="First")
+    draft = lifecycle.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK)
+    return lifecycle.publish(draft, by=rae, comment="First")
 
 
 @pytest.mark.parametrize("path", ["draft/", "draft/steps/1/", "draft/sections/about/", "draft/sections/checklists/"])
 def test_every_tab_continues_to_publication(published: Revision, rae: Person, path: str) -> None:
-    revisions.restore(published, by=rae)
+    lifecycle.restore(published, by=rae)
     page = EditorPage(browser_for(rae), f"{URL}/{path}")
     assert 'value="publish"' in page.response.text
     assert page.press(operation="publish") == 200
@@ -70,8 +71,8 @@ def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person,
 
 
 def test_concurrent_edit_keeps_description_and_publishes_nothing(published: Revision, rae: Person) -> None:
-    draft = revisions.restore(published, by=rae)
-    revisions.revise(draft, by=rae, content=MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"'), edits=0)
+    draft = lifecycle.restore(published, by=rae)
+    lifecycle.revise(draft, by=rae, content=MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"'), edits=0)
     response = browser_for(rae).post(f"{URL}/revisions/2/publication/", {"comment": "Mine", "edits": 0})
     assert (response.status_code, Revision.objects.get(number=2).state) == (409, "draft")
     assert [response.context["form"][name].value() for name in ("comment", "edits")] == ["Mine", 1]
@@ -89,7 +90,7 @@ def test_source_document_states_what_the_import_left_open(
 ) -> None:
     import_report = {"lines": [{"became": "person"}, {"became": "kept"}], "left_out": [], **report}
     document = Document.objects.create(organisation=rae.organisation, name="a.md", import_report=import_report)
-    revisions.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK, document=document)
+    lifecycle.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK, document=document)
     for path in ("draft/", "revisions/1/"):
         html = browser_for(rae).get(f"{URL}/{path}").content.decode()
         assert [text for text in expected_texts if text not in html] == []
@@ -102,7 +103,7 @@ def tess(rae: Person) -> Person:
 
 @pytest.fixture
 def in_review(published: Revision, rae: Person, tess: Person) -> Revision:
-    return revisions.publish(revisions.create_draft(rae.organisation, by=rae, content=REVIEWED), by=rae, comment="Why")
+    return lifecycle.publish(lifecycle.create_draft(rae.organisation, by=rae, content=REVIEWED), by=rae, comment="Why")
 
 
 def test_review_is_offered_if_reviewers_are_required(published: Revision, rae: Person, tess: Person) -> None:
@@ -134,7 +135,7 @@ def test_linked_page_and_request_page_show_diff_beside_approve(in_review: Revisi
         assert b"difference-lines" in response.content
         assert f'name="content_hash" value="{approval_request.content_hash}"' in response.content.decode()
     assert not browser_for(rae).get(approval_request.url).context["permission"]
-    revisions.discard(in_review, by=rae)
+    lifecycle.discard(in_review, by=rae)
     assert reviewer.get(request_url).context["section"] is None
 
 
@@ -157,9 +158,9 @@ def test_edit_withdraws_review_so_that_shown_content_cannot_be_approved(
     in_review: Revision, rae: Person, tess: Person
 ) -> None:
     shown_request = review.get_open_requests(in_review).get()
-    edited = revisions.revise(in_review, by=rae, content=REVIEWED.replace('"share:"', '"share:a:"'), edits=0)
+    edited = lifecycle.revise(in_review, by=rae, content=REVIEWED.replace('"share:"', '"share:a:"'), edits=0)
     assert browser_for(rae).get(f"{URL}/draft/").context["last_review_state"] == "void"
-    revisions.publish(edited, by=rae, comment="Why")
+    lifecycle.publish(edited, by=rae, comment="Why")
     for approval_request in (shown_request, review.get_open_requests(edited).get()):
         with pytest.raises(ApplicationError):
             cast_vote(approval_request, Ballot("approve", shown_request.content_hash), by=tess)

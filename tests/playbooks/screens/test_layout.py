@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
+from apps.playbooks import lifecycle
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
-from apps.playbooks.lifecycle import revisions
 from apps.playbooks.models import Playbook
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
@@ -48,7 +48,7 @@ def test_actions_stay_in_view_and_enter_saves(browser, base_url, mavericks, rae)
 def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, mavericks, rae):
     name = "W" * MAX_NAME_LENGTH
     steps = "".join(f"  - {{name: {name[:-2]}{number}, manual: {name}}}\n" for number in range(60))
-    revisions.create_draft(mavericks, by=rae, content=f"version: 1\nslug: shop\nname: {name}\nsteps:\n{steps}")
+    lifecycle.create_draft(mavericks, by=rae, content=f"version: 1\nslug: shop\nname: {name}\nsteps:\n{steps}")
     page = sign_in(browser, base_url, rae)
     for path in ("", "shop/", "shop/revisions/1/", "shop/draft/steps/60/conversion/", "shop/draft/steps/60/"):
         page.goto(f"/playbooks/{path}")
@@ -57,7 +57,7 @@ def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, maverick
 
 def test_only_rows_with_errors_are_expanded(browser, base_url, mavericks, rae):
     triggers = "triggers:\n  - {text: Errors rise}\n  - {text: Pages are slow}\n"
-    revisions.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK + triggers)
+    lifecycle.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK + triggers)
     page = sign_in(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/sections/use/")
     page.locator("summary", has_text="Pages are slow").click()

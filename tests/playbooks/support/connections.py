@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers.models import Connection
 
 

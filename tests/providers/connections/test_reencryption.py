@@ -14,6 +14,7 @@ from django.core.management import call_command
 from apps.accounts.models import User
 from apps.portal.monitoring import doctor
 from apps.providers.connections import credentials, key_rotation
+from apps.providers.encryption import NEWEST_KEY, encrypt, get_key_status
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.accounts.factories import UserFactory
@@ -60,7 +61,7 @@ def test_old_key_can_be_removed_after_reencryption(settings: Any, capsys: pytest
     assert reloaded.version == connection.version
     assert RecoveryCodes(Authenticator.objects.get(user=user, type="recovery_codes")).get_unused_codes() == codes
     totp = Authenticator.objects.get(user=user, type="totp")
-    assert credentials.get_key_status(totp.data["secret"]) == credentials.NEWEST_KEY
+    assert get_key_status(totp.data["secret"]) == NEWEST_KEY
     assert list_key_findings() == []
 
 
@@ -95,7 +96,5 @@ def test_undecryptable_secret_is_reported_and_left_unchanged(settings: Any, caps
 def test_credentials_of_another_connection_count_as_undecryptable(settings: Any) -> None:
     connection, _ = create_encrypted_secrets(OLD, settings)
     # Ciphertexts are bound to their connection, so one copied from another cannot be used.
-    Connection.objects.filter(pk=connection.pk).update(
-        encrypted_credentials=credentials.encrypt({}, "connection:another")
-    )
+    Connection.objects.filter(pk=connection.pk).update(encrypted_credentials=encrypt({}, "connection:another"))
     assert len(key_rotation.get_key_usage().lost) == 1

@@ -11,7 +11,7 @@ from django.http import HttpResponse
 from hypothesis import given, settings, strategies
 
 from apps.detection.models import Alert
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.providers.models import Connection, Receipt, RejectedDelivery
 from rollback_portal.adapters.cloudwatch.webhooks import CloudWatchWebhookScheme
 from rollback_portal.sdk.shared import aws

@@ -10,8 +10,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
-from apps.deployments.models.images import ImageReport, ImageState
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment, ImageReport, ImageState
 from apps.readiness import events
 from apps.readiness.models import EnvironmentReadiness, GateOverride
 from apps.readiness.results import CheckName, CheckResult, ReadinessState

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.readiness import checking

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.communications.incidents import routes
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.deployments.services import archiving
 from apps.notifications.models import Notification
 from apps.providers.models import Runner

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection, connections, transaction
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.api.problems import RateLimitError
 from apps.deployments.events import HOST_STATUS_CHANGED
 from apps.providers.registry import list_providers

@@ -7,7 +7,7 @@ import pytest
 from django.db import IntegrityError
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.portal.database.clock_jumps import reschedule_after_jump
 from apps.readiness import checking, rechecks
 from apps.readiness.current import UnknownReason, get_readiness, get_readiness_by_environment

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection, connections
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.readiness import rechecks, scheduler
 from apps.readiness.current import get_readiness
 from apps.readiness.models import EnvironmentReadiness

@@ -8,13 +8,13 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.periodic_tasks import list_periodic_tasks
-from apps.deployments.freezes.lifecycle import freeze
-from apps.deployments.models.services import Environment
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.models import Environment
 from apps.deployments.services import archiving, renaming
 from apps.deployments.services.lifecycle import change_environment
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Runner
 from apps.providers.runners import exchange, outages
@@ -78,7 +78,9 @@ CHANGES = {
     "user": (lambda team: accounts.deactivate_person(team.engineer, by=SYSTEM), ORGANISATION),
     "scim": (lambda team: deprovision(team.engineer, admin=team.admin), ORGANISATION),
     "freeze": (
-        lambda team: freeze(team.organisation, by=team.admin, stops="rollbacks", scope="organisation", reason="Audit"),
+        lambda team: start_freeze(
+            team.organisation, by=team.admin, stops="rollbacks", scope="organisation", reason="Audit"
+        ),
         ORGANISATION,
     ),
     "unrelated": (lambda team: TokenFactory(person=team.admin), []),

@@ -3,7 +3,7 @@
 from django.urls import resolve
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.readiness.context import build_context
 from apps.readiness.evaluation import evaluate
 from apps.readiness.results import get_worst_state

@@ -17,7 +17,7 @@ from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback, Worker
+from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.verification import hold_time
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.models import Attempt
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory
 

@@ -9,10 +9,10 @@ import pytest
 from cryptography.fernet import Fernet
 
 from apps.portal.monitoring import doctor
-from apps.providers.connections import credentials
+from apps.providers.encryption import decrypt, encrypt
 from apps.rollbacks.engine import known_keys, shared_settings, worker
 from apps.rollbacks.engine.known_keys import KeyMismatchError
-from apps.rollbacks.models.runs import KnownKeys
+from apps.rollbacks.models import KnownKeys
 
 pytestmark = pytest.mark.django_db
 OLD_KEY, NEW_KEY, FOREIGN_KEY = (Fernet.generate_key().decode() for _ in range(3))
@@ -67,7 +67,7 @@ def test_encryption_key_is_rotated_one_machine_at_a_time(settings: Any) -> None:
 def test_key_without_base64_padding_is_equivalent(settings: Any) -> None:
     settings.ENCRYPTION_KEYS = [OLD_KEY.rstrip("=")]
     known_keys.register_keys()
-    assert credentials.decrypt(credentials.encrypt("secret", "here"), "here") == "secret"
+    assert decrypt(encrypt("secret", "here"), "here") == "secret"
 
 
 def test_renewed_keys_replace_old_ones(settings: Any) -> None:

@@ -23,7 +23,7 @@ from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.rollbacks.support.leases import start_leased_run
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING

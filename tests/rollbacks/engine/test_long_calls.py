@@ -13,10 +13,10 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.reconciler import evaluate_observations
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.adapters.command.provider import RUN
 from rollback_portal.sdk.contract import Observation, ObservedState
 from tests.accounts.factories import PersonFactory

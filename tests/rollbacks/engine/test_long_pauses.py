@@ -16,12 +16,12 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ForbiddenError
-from apps.deployments.models.services import FreezeSwitch
+from apps.deployments.models import FreezeSwitch
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.interventions import requests as interventions
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory

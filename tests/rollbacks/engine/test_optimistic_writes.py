@@ -17,7 +17,7 @@ from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.lease import LeaseLostError
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.optimistic_writes import MAX_CLOCK_ERROR_SECONDS, DatabaseClock, StaleStateError
-from apps.rollbacks.models.runs import Attempt, LogLine, Rollback
+from apps.rollbacks.models import Attempt, LogLine, Rollback
 from apps.timeline.audit.batch import update
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event

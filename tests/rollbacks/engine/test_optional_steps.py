@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import redirect_connection
 from tests.rollbacks.conftest import Scenario, deploy_externally

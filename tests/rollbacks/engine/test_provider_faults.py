@@ -111,7 +111,7 @@ def test_nothing_is_sent_when_target_state_already_holds(scenario: Any) -> None:
 
 def test_freeze_blocks_run_until_lifted(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    freeze = freezes.freeze(
+    freeze = freezes.start_freeze(
         scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait for legal"
     )
     loop.advance(rollback.pk)

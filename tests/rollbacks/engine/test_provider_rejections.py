@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from apps.core.exceptions import ForbiddenError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from django.conf import settings
 
-from apps.deployments.models.services import Freeze, FreezeSwitch
+from apps.deployments.models import Freeze, FreezeSwitch
 from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
 from apps.timeline.anchors import writer

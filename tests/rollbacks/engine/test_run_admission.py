@@ -7,7 +7,7 @@ from django.db import DatabaseError
 
 from apps.rollbacks import environment_queue
 from apps.rollbacks.engine import loop
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.flags import FLAGS_ONLY
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apps.checklists.models import Item
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
 from apps.rollbacks import lifecycle
 

@@ -6,12 +6,12 @@ import pytest
 
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import lifting
-from apps.deployments.models.services import Freeze
+from apps.deployments.models import Freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.restore_guard import halt_if_restored
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

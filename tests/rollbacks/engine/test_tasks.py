@@ -9,7 +9,7 @@ import pytest
 
 from apps.rollbacks import tasks
 from apps.rollbacks.engine import attempts, loop
-from apps.rollbacks.models.runs import Attempt
+from apps.rollbacks.models import Attempt
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING
 
 UNKNOWN_ID = "0192c0de-0000-7000-8000-000000000000"

@@ -10,13 +10,13 @@ from django.db import DatabaseError, connection, transaction
 
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.decisions import AskOperator, BeginStep, Finish, Send, Undo
 from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.errors import raises_code
 from tests.rollbacks.conftest import Scenario, deploy_externally

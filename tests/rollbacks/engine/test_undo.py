@@ -8,7 +8,7 @@ from apps.checks import url_checks
 from apps.health.probes import http
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.hold_time import HoldProgress
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario, deploy_externally

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.providers.connections import lifecycle
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.providers.support.webhook_delivery import SECRET, create_connection, send_webhook
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from apps.people.roles.changes import create_role, set_grant
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line
 from tests.accounts.conftest import make_api_client

@@ -8,17 +8,18 @@ from apps.approvals.break_glass.bypass import may_bypass_approval
 from apps.approvals.models import Vote
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.vote_withdrawal import get_own_vote
+from apps.approvals.requests.vote_withdrawal import get_own_vote, withdraw_vote
+from apps.approvals.requests.votes import StaleRequestError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.impact import scope
 from apps.people.roles.changes import create_role, set_grant
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands
+from apps.rollbacks import proposals as run_proposals
 from apps.rollbacks.groups import coordinator, proposals
 from apps.rollbacks.groups.proposals import MemberRequest
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.proposals import proposing as run_proposals
+from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.racing import collect_error_codes, race_pool
@@ -45,10 +46,10 @@ def test_two_decisions_approve_every_member(fleet):
 def test_member_hash_approves_nothing(fleet):
     group = fleet.propose()
     member = get_member(group, fleet.web)
-    with pytest.raises(approvals.StaleRequestError) as error:
+    with pytest.raises(StaleRequestError) as error:
         commands.submit_ballot(member, Ballot("approve", member.plan_hash), by=fleet.ava)
     assert error.value.extra["plan_hash"] == group.plan_hash
-    with pytest.raises(approvals.StaleRequestError):
+    with pytest.raises(StaleRequestError):
         approvals.cast_vote(member.approval_request, Ballot("approve", member.plan_hash), by=fleet.ava)
     assert not Vote.objects.exists()
     assert not may_bypass_approval(fleet.rae, member.approval_request, now=database_now())
@@ -61,7 +62,7 @@ def test_no_member_starts_until_the_strictest_rule_is_met(fleet):
     fleet.vote(group, fleet.ava)
     assert get_states(group) == AWAITING
 
-    approvals.withdraw_vote(get_own_vote(get_member(group, fleet.us).approval_request, fleet.ava), by=fleet.ava)
+    withdraw_vote(get_own_vote(get_member(group, fleet.us).approval_request, fleet.ava), by=fleet.ava)
     assert not Vote.objects.exists()
     assert fleet.vote(group, fleet.cleo).state == "awaiting_approval"
     assert fleet.vote(group, fleet.ava).state == "running"
@@ -104,7 +105,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
     fleet.vote(group, fleet.ava)
     fleet.deploy_externally(fleet.us, 1)
     host_polling.poll_host_now(fleet.us)
-    with pytest.raises(approvals.StaleRequestError):
+    with pytest.raises(StaleRequestError):
         fleet.vote(group, fleet.cleo)
     member = get_member(group, fleet.us)
     with pytest.raises(ApplicationError) as error:
@@ -112,7 +113,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
     assert error.value.code == "group_member"
 
     group = proposals.replan(group, proposals.prepare_replan(group, by=fleet.rae))
-    with pytest.raises(approvals.StaleRequestError):
+    with pytest.raises(StaleRequestError):
         fleet.vote(group, fleet.cleo, plan_hash=old_hash)
     assert fleet.vote(group, fleet.cleo).state == "awaiting_approval"  # ava's approval was for the old plans
     assert fleet.vote(group, fleet.ava).state == "running"

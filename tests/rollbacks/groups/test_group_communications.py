@@ -11,14 +11,14 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
-from apps.accounts.permissions.visibility import FULL_VISIBILITY, Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.approvals.requests import expiry, reminders
 from apps.chat import buttons, group_progress, live_messages, votes
 from apps.chat.models import LiveMessageKind
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment, EnvironmentConnection
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE, SUCCESS_RATE, TIME_TO_DECISION, TIME_TO_ROLLBACK
 from apps.metrics.segregation_of_duties import report

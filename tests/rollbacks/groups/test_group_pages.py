@@ -11,14 +11,14 @@ import pytest
 from django.urls import reverse
 from django.utils.html import escape
 
-from apps.deployments.services import lifecycle as deployments
+from apps.deployments.freezes.lifecycle import start_freeze
 from apps.incidents.impact import scope
 from apps.people.roles.changes import create_role, set_grant
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.playbooks import lifecycle as playbooks
 from apps.releases.targets import identifiers
 from apps.releases.tracking import host, host_polling
 from apps.rollbacks.groups.proposals import MemberRequest
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
@@ -246,7 +246,7 @@ def test_members_outside_the_viewers_access_are_only_counted(fleet, permission_c
     set_grant(role, fleet.eu.service, permission_codes=permission_codes, by=SYSTEM)
     browser = sign_in(PersonFactory(organisation=fleet.organisation, roles=[role.slug]))
     group = fleet.approve(fleet.propose())
-    deployments.start_freeze(
+    start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.web, reason="Secret"
     )
     for suffix in ("", "progress/", "controls/"):

@@ -7,14 +7,14 @@ from django.db import connection, transaction
 
 from apps.accounts.lifecycle import deactivate_person
 from apps.deployments.freezes.kill_switch import lock_switches
-from apps.deployments.models.services import FreezeSwitch
+from apps.deployments.models import FreezeSwitch
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle, paused_runs
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from tests.accounts.factories import PersonFactory

@@ -8,14 +8,13 @@ from django.db import DatabaseError, transaction
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands, lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.rollbacks.fleet import backdate_group, get_member, get_states
@@ -87,7 +86,7 @@ def test_pausing_one_member_pauses_the_group(fleet):
 
 def test_freeze_in_a_later_stage_blocks_the_first(fleet):
     group = fleet.approve(fleet.propose())
-    freeze = freezes.freeze(
+    freeze = freezes.start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.us, reason="Audit"
     )
     loop.advance(get_member(group, fleet.web).pk)

@@ -11,13 +11,13 @@ from apps.accounts.models import Person
 from apps.chat.live_messages import build_card
 from apps.chat.models import LiveMessageKind
 from apps.communications.approvals.approval_notifications import notify_approvers
-from apps.deployments.models.services import Dependency, Deployment, EnvironmentConnection, Service
+from apps.deployments.models import Dependency, Deployment, EnvironmentConnection, Service
 from apps.notifications.models import Notification
 from apps.people.roles import changes as role_changes
 from apps.postmortems.draft import build_initial_content
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
-from apps.rollbacks.models.runs import Comparison, Rollback
+from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.outcomes.commits.fetching import BACKOFF, fetch_due
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.github.provider import GitHub

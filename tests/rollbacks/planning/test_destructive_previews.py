@@ -12,14 +12,14 @@ from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.approval_rule import get_step_impacts
 from apps.providers import registry
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory

@@ -10,11 +10,11 @@ import pytest
 from apps.accounts import grants
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, SEE, SEE_INTERNAL
 from apps.approvals.models import ApprovalRequest
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.lifecycle import revisions
+from apps.incidents.models import Incident
+from apps.playbooks import lifecycle
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.advice import dry_run
-from apps.rollbacks.models.runs import Attempt, Plan
+from apps.rollbacks.models import Attempt, Plan
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
@@ -32,7 +32,7 @@ DRAFT_PLAYBOOK = PLAYBOOK.replace(
 def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     finished_run = scenario.run(scenario.approve(scenario.propose()))
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
-    draft = revisions.create_draft(scenario.organisation, by=author, content=DRAFT_PLAYBOOK)
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=DRAFT_PLAYBOOK)
     initial_counts = (Plan.objects.count(), ApprovalRequest.objects.count(), Attempt.objects.count())
     result = dry_run.simulate_playbook(draft, scenario.incident, by=author)
     assert result.error == ""
@@ -69,7 +69,7 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
 def test_dry_run_reports_why_planning_fails(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = PLAYBOOK.replace('cache.delete_prefix, with: {prefix: "share:"}', "database.restore, with: {}")
-    draft = revisions.create_draft(scenario.organisation, by=author, content=text)
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
     assert "connection with the database role" in dry_run.simulate_playbook(draft, scenario.incident, by=author).error
 
 
@@ -84,7 +84,7 @@ def test_dry_run_reports_follow_up_check_without_a_connection(scenario: Any) -> 
 def test_dry_run_reports_invalid_input_default(scenario: Any) -> None:
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
     text = f"{PLAYBOOK}inputs: {{share: {{title: Share, kind: number, default: about 5}}}}\n"
-    draft = revisions.create_draft(scenario.organisation, by=author, content=text)
+    draft = lifecycle.create_draft(scenario.organisation, by=author, content=text)
     assert "Enter a number" in dry_run.simulate_playbook(draft, scenario.incident, by=author).error
 
 

@@ -10,21 +10,20 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
-from apps.accounts.permissions.actors import ServiceAccount
+from apps.accounts.permissions import ServiceAccount
 from apps.approvals.requests.ballot import Ballot
-from apps.approvals.requests.lifecycle import StaleRequestError
+from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.core.exceptions import ForbiddenError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import reassessments, scope_changes
 from apps.incidents.lifecycle import corrections, merging
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident, RetainedAssessment
-from apps.rollbacks import lifecycle
+from apps.incidents.models import Incident, RetainedAssessment
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.planning.approval_rules import evaluate_for_run, withdraw_outdated
 from apps.rollbacks.planning.incident_assessments import list_assessments
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -65,7 +64,7 @@ def declare(team, severity, **fields):
 
 def prepare(team, incident, by=None):
     incident = Incident.objects.get(pk=incident.pk)
-    return proposing.prepare(incident, by=by or team.rae, revision=team.revision, target=team.good, inputs={})
+    return proposals.prepare(incident, by=by or team.rae, revision=team.revision, target=team.good, inputs={})
 
 
 def get_named_roles(team, incident, by=None):
@@ -78,7 +77,7 @@ def has_banner(person, incident):
 
 def test_second_incident_needs_the_approvers_of_the_first(team):
     add_rule(team, name="Skips", kinds=["rollback.skip"], severities=["P1"], all_of=["founder"])
-    rollback = proposing.propose(*prepare(team, declare(team, "P0")))
+    rollback = proposals.propose(*prepare(team, declare(team, "P0")))
     assert set(rollback.approval_request.rule["all_of"]) == {"cto", SPECIALIST}
     assert "INC-1, which is also open" in rollback.approval_request.rule["because"]
     assert evaluate_for_run(rollback, "rollback.skip").required_approvers["all_of"] == ["founder"]
@@ -178,7 +177,7 @@ def test_change_by_a_service_token_needs_two_users(team):
 
 def test_later_incident_withdraws_the_request_only_if_it_adds_an_approver(team):
     Incident.objects.update(privacy_at_risk=False)
-    rollback = proposing.propose(*prepare(team, team.incident))
+    rollback = proposals.propose(*prepare(team, team.incident))
     other = declare(team, "P0")
     assert withdraw_outdated() == 0
     incidents.set_privacy_risk(other, by=team.peer, at_risk=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 import json
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
 from apps.runbook_import.extraction.placeholders import BlankConverter

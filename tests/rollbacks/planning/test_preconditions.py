@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models.services import EnvironmentConnection
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import preconditions
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory

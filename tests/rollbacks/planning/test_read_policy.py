@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks.lifecycle import revisions
-from apps.rollbacks.proposals import proposing
+from apps.playbooks import lifecycle
+from apps.rollbacks import proposals
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -57,7 +57,7 @@ def list_audited_actors():
 @pytest.mark.parametrize("last_step", [ROLLBACK_STEP, UNPLANNABLE_STEP], ids=["complete plan", "partial plan"])
 def test_editor_without_query_permission_cannot_direct_a_request(scenario, step, last_step):
     editor = PersonFactory(organisation=scenario.organisation, roles=["governance-liaison"])
-    draft = revisions.create_draft(scenario.organisation, by=editor, content=HEADER + step + last_step)
+    draft = lifecycle.create_draft(scenario.organisation, by=editor, content=HEADER + step + last_step)
     assert get_first_state(fetch_dry_run(editor, draft)) == "unknown"
     assert get_first_state(start_dry_run(editor, draft)) == "unknown"
     assert (count_reads(scenario), list_audited_actors()) == (0, [])
@@ -99,16 +99,16 @@ def test_input_of_a_proposal_directs_a_request_only_with_query_permission(scenar
     revision = scenario.publish(build_playbook_with_input(step))
     specialist = PersonFactory(organisation=scenario.organisation, roles=["security-specialist"])
     options = {"revision": revision, "target": scenario.good, "inputs": {"path": PATH}}
-    proposing.prepare(scenario.incident, by=specialist, **options)
+    proposals.prepare(scenario.incident, by=specialist, **options)
     assert count_reads(scenario) == 0
-    proposing.prepare(scenario.incident, by=scenario.rae, **options)
+    proposals.prepare(scenario.incident, by=scenario.rae, **options)
     assert (count_reads(scenario), list_audited_actors()) == (1, ["Rae"])
 
 
 def test_editor_without_query_permission_reads_the_release_but_not_cache_keys(scenario):
     editor = PersonFactory(organisation=scenario.organisation, roles=["governance-liaison"])
     lines = [line for line in PLAYBOOK.splitlines() if "flags_off" not in line]
-    draft = revisions.create_draft(scenario.organisation, by=editor, content="\n".join(lines))
+    draft = lifecycle.create_draft(scenario.organisation, by=editor, content="\n".join(lines))
     rollback_step, cache_step, *_ = fetch_dry_run(editor, draft).json()["steps"]
     assert (rollback_step["now"][0]["state"], cache_step["now"][0]["state"]) == ("pending", "unknown")
     assert scenario.outside.control("requests?slug=upstash") == []

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.detection import watches
 from apps.detection.models import Proposal
 from apps.drills.models import Drill
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.releases.verdicts import get_release_verdicts
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now

@@ -7,7 +7,7 @@ from html import unescape
 
 from apps.approvals.requests.ballot import Ballot
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario, get_deployment_id

@@ -9,20 +9,20 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import PendingAcknowledgement
-from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.queries import list_awaiting_vote
+from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.demo.team_rules import TEAM_RULES
-from apps.deployments.models.services import EnvironmentConnection
-from apps.incidents.lifecycle import operations as incidents
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import lifecycle as incidents
 from apps.playbooks.file_format.writer import to_yaml
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
-from apps.rollbacks.proposals import proposing
 from apps.runbook_import.importer import import_document
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import make_api_client, sign_in
@@ -123,7 +123,7 @@ def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Perso
     assert [acknowledgement.person.name for acknowledgement in acknowledgements] == ["Greta", "Helena"]
 
     for person, rollback, can_vote in ((greta, at_p1, True), (greta, restore_run, False), (helena, restore_run, True)):
-        assert (rollback.approval_request in questions.list_awaiting_vote(person)) is can_vote
+        assert (rollback.approval_request in list_awaiting_vote(person)) is can_vote
     with pytest.raises(ForbiddenError):
         lifecycle.vote_on_run(restore_run, Ballot("approve", restore_run.plan_hash), by=greta)
 
@@ -168,23 +168,23 @@ def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenar
     )
     with raises_code("decided"):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=greta)
-    proposal_input, draft = proposing.prepare_replan(rollback, by=derrimut.rae)
-    replanned = proposing.replan(rollback, proposal_input, draft)
+    proposal_input, draft = proposals.prepare_replan(rollback, by=derrimut.rae)
+    replanned = proposals.replan(rollback, proposal_input, draft)
     assert replanned.plan_hash != rollback.plan_hash
     assert [approver_slot.roles for approver_slot in replanned.approval_request.slots.all()] == [["founder"], ["cto"]]
 
 
 def test_rule_change_during_planning_rejects_proposal(derrimut: Scenario) -> None:
     revision = derrimut.publish(DERRIMUT_PLAYBOOK)
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         derrimut.incident, by=derrimut.rae, revision=revision, target=derrimut.good, inputs={}
     )
     rule = create_rule(derrimut.organisation, by=SYSTEM, rule_input={"name": "Two", "all_of": ["founder", "cto"]})
-    with pytest.raises(questions.StaleRequestError, match="approval rule changed"):
-        proposing.propose(proposal_input, draft)
+    with pytest.raises(StaleRequestError, match="approval rule changed"):
+        proposals.propose(proposal_input, draft)
     assert not Rollback.objects.exists()
     retire_rule(rule, by=SYSTEM)
-    assert proposing.propose(proposal_input, draft).state == "awaiting_approval"
+    assert proposals.propose(proposal_input, draft).state == "awaiting_approval"
 
 
 def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenario, greta: Person) -> None:
@@ -193,7 +193,7 @@ def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenar
     incidents.change_severity(derrimut.incident, by=derrimut.rae, severity="P3", reason="Only a few see it")
     assert approval_rules.withdraw_outdated() == 0, "P2 and P3 require the same approvers"
     incidents.change_severity(derrimut.incident, by=derrimut.rae, severity="P0", reason="Nothing works")
-    with pytest.raises(questions.StaleRequestError, match="is now P0, so the required approvers have changed"):
+    with pytest.raises(StaleRequestError, match="is now P0, so the required approvers have changed"):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=greta)
     assert approval_rules.withdraw_outdated() == 1
     assert approval_rules.withdraw_outdated() == 0

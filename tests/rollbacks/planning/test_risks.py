@@ -10,7 +10,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import alias_lost_data
 from apps.rollbacks.planning.plan_types import parse_plan
 from tests.accounts.conftest import sign_in

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models.services import Deployment
-from apps.incidents.lifecycle import operations as incidents
+from apps.deployments.models import Deployment
+from apps.incidents import lifecycle as incidents
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
 from apps.releases.overview import get_production_environments, summarize_environments

@@ -11,8 +11,8 @@ import pytest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
-from apps.rollbacks import lifecycle
+from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
@@ -20,7 +20,6 @@ from apps.rollbacks.planning.schema_compatibility import (
     assess_targets,
     find_database_steps,
 )
-from apps.rollbacks.proposals import proposing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -167,8 +166,8 @@ def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) 
     create_rule(scenario.organisation, by=SYSTEM, rule_input=no_approval_rule)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The other way")
     scenario.run(rollback)
-    prepared = proposing.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
-    self_started = proposing.propose(*prepared)
+    prepared = proposals.prepare(scenario.incident, by=scenario.rae, revision=revision, target=scenario.good, inputs={})
+    self_started = proposals.propose(*prepared)
     with pytest.raises(InvalidInputError, match="Accept this data loss first"):
         lifecycle.vote_on_run(
             self_started, Ballot("approve", self_started.plan_hash, confirm="portal"), by=scenario.rae

@@ -4,15 +4,15 @@ from datetime import timedelta
 
 from django.db.models import F
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.detection import watches
 from apps.detection.models import Proposal
 from apps.drills import lifecycle as drills
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.releases.targets.eligibility import get_eligibility
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from rollback_portal.client.rollbacks import format_proposal
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from django.urls import reverse
 
-from apps.accounts.permissions.visibility import FULL_VISIBILITY
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target, get_plan_verdict

@@ -9,7 +9,7 @@ import pytest
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.services import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

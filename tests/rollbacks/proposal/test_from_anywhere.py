@@ -13,18 +13,18 @@ from django.test.utils import CaptureQueriesContext
 from apps.accounts import permission_codes
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.detection.alert_incidents import attach_alert
 from apps.detection.models import Alert, AlertRule
+from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident, Note
+from apps.incidents.models import Incident, Note
 from apps.people.roles.changes import create_role, set_grant
+from apps.rollbacks import proposals
 from apps.rollbacks.advice import proposal_preview
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import declaration, proposing
+from apps.rollbacks.proposals import declaration
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
@@ -93,7 +93,7 @@ def test_simultaneous_submissions_create_one_incident_and_rollback(fleet, monkey
     browsers = [sign_in(fleet.rae), sign_in(fleet.rae)]
     form = load_form(browsers[0], fleet.eu)
     both_planning = Barrier(2, timeout=20)
-    prepare = proposing.prepare
+    prepare = proposals.prepare
 
     def prepare_together(*args, **kwargs):
         both_planning.wait()
@@ -105,7 +105,7 @@ def test_simultaneous_submissions_create_one_incident_and_rollback(fleet, monkey
         finally:
             connections.close_all()
 
-    monkeypatch.setattr(proposing, "prepare", prepare_together)
+    monkeypatch.setattr(proposals, "prepare", prepare_together)
     with ThreadPoolExecutor(2) as pool:
         urls = set(pool.map(submit, browsers))
     assert urls == {Rollback.objects.get().get_absolute_url()}
@@ -116,14 +116,14 @@ def test_plan_has_the_final_number_if_an_unrelated_incident_is_declared_meanwhil
     fleet.publish("numbered", BOTH_APPROVERS, ROLLBACK_STEP + ', {name: Log it, human: "Quote {incident.number}."}')
     browser = sign_in(fleet.rae)
     form = load_form(browser, fleet.eu, playbook="numbered")
-    prepare = proposing.prepare
+    prepare = proposals.prepare
 
     def prepare_after_declaration(*args, **kwargs):
-        monkeypatch.setattr(proposing, "prepare", prepare)
+        monkeypatch.setattr(proposals, "prepare", prepare)
         declare(fleet, fleet.web, "P2")
         return prepare(*args, **kwargs)
 
-    monkeypatch.setattr(proposing, "prepare", prepare_after_declaration)
+    monkeypatch.setattr(proposals, "prepare", prepare_after_declaration)
     browser.post(URL, form)
     rollback = Rollback.objects.get()
     assert rollback.incident.reference == "INC-3"
@@ -141,7 +141,7 @@ def test_refusal_leaves_no_incident(fleet, monkeypatch):
     def refuse(*args, **kwargs):
         raise ApplicationError("The approval rules have changed.")
 
-    monkeypatch.setattr(proposing, "propose", refuse)
+    monkeypatch.setattr(proposals, "propose", refuse)
     assert browser.post(URL, load_form(browser, fleet.eu, playbook="hosting")).status_code == 422
     assert not Incident.objects.affecting(fleet.eu).exists()
 

@@ -7,11 +7,10 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from apps.deployments.models.services import Deployment, Service
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Service
+from apps.incidents.models import Incident
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from apps.core.pickers.picker import MAX_PLAIN_CHOICES
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario

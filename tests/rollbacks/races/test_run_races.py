@@ -28,7 +28,7 @@ from apps.providers.models import Connection
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.lease import lease as leases
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.transitions import transition_run
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EventKind
@@ -243,7 +243,7 @@ def test_fence_is_monotonic_under_concurrent_writes(racer_pool: RacePool, runnin
 
 def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any, running_rollback: Rollback) -> None:
     freeze = partial(
-        freezes.freeze,
+        freezes.start_freeze,
         scenario.organisation,
         by=SYSTEM,
         stops="rollbacks",

@@ -22,7 +22,7 @@ from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models.runs import Attempt, Rollback, Step
+from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

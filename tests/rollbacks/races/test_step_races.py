@@ -17,7 +17,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import Scenario
 
 ROUNDS = 8

@@ -16,9 +16,8 @@ from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
-from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.racing import RacePool, collect_error_codes
 from tests.rollbacks.support.start_races import (
@@ -41,7 +40,7 @@ def test_vote_racing_with_replan_is_void_or_stale(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
     """A vote that precedes the replan is voided; one that follows it is stale."""
-    proposal_input, draft = proposing.prepare_replan(proposed_rollback, by=scenario.rae)
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
     for round_number in range(ROUNDS):
         old_request_id = proposed_rollback.approval_request_id
         # Trailing whitespace gives each round's plan a different hash.
@@ -49,7 +48,7 @@ def test_vote_racing_with_replan_is_void_or_stale(
         vote_outcome, replan_outcome = racer_pool.run_interleaved(
             round_number,
             make_approve_action(proposed_rollback, scenario.ava),
-            partial(proposing.replan, proposed_rollback, proposal_input, new_draft),
+            partial(proposals.replan, proposed_rollback, proposal_input, new_draft),
         )
         assert replan_outcome
         assert collect_error_codes([vote_outcome]) <= {"stale_plan", "decided"}
@@ -65,7 +64,7 @@ def test_final_vote_racing_with_replan_starts_only_approved_plan(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
     """Either the approved plan starts, or the rollback is replanned and does not start."""
-    proposal_input, draft = proposing.prepare_replan(proposed_rollback, by=scenario.rae)
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
     for round_number in range(ROUNDS):
         rollback = clone_rollback(proposed_rollback, 100 + round_number, TWO_APPROVER_RULE)
         make_approve_action(rollback, scenario.ava)()
@@ -75,7 +74,7 @@ def test_final_vote_racing_with_replan_starts_only_approved_plan(
         vote_outcome, replan_outcome = racer_pool.run_interleaved(
             round_number,
             make_approve_action(rollback, scenario.cleo),
-            partial(proposing.replan, rollback, round_input, new_draft),
+            partial(proposals.replan, rollback, round_input, new_draft),
         )
         assert [bool(vote_outcome), bool(replan_outcome)] in ([True, False], [False, True])
         rollback = Rollback.objects.select_related("approval_request", "plan").get(pk=rollback.pk)
@@ -114,14 +113,14 @@ def test_vote_and_concurrent_action_do_not_deadlock(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback, action: str
 ) -> None:
     """One user votes on the approval page while another action closes the approval request."""
-    proposal_input, draft = proposing.prepare_replan(proposed_rollback, by=scenario.rae)
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
     rollback = clone_rollback(proposed_rollback, 100, TWO_APPROVER_RULE)
     make_approve_action(rollback, scenario.ava)()
     new_draft = replace(draft, canonical=draft.canonical + b" ")
     actions: dict[str, Callable[[], Any]] = {
         "cancel": partial(lifecycle.cancel, rollback, by=scenario.rae, reason="Enough"),
         "vote": make_approve_action(rollback, scenario.cleo),
-        "replan": partial(proposing.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
+        "replan": partial(proposals.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
     }
     vote_outcome, _ = racer_pool.run_overlapping(
         partial(ApprovalRequest.objects.select_for_update().get, pk=rollback.approval_request_id),

@@ -8,9 +8,9 @@ from typing import Any
 from django.template import RequestContext, Template
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Deployment, Service
+from apps.deployments.models import Deployment, Service
 from apps.rollbacks.engine import worker
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

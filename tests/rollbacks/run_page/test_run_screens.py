@@ -11,9 +11,9 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import Service
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.deployments.models import Service
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
 from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
@@ -102,7 +102,7 @@ def test_replaced_plan_cannot_be_approved_until_it_is_reviewed(scenario: Scenari
     open_as(page, scenario.ava, rollback.get_absolute_url())
     scenario.bad.losses = ["Drafts are lost"]
     scenario.bad.save()
-    proposing.replan(rollback, *proposing.prepare_replan(rollback, by=scenario.rae))
+    proposals.replan(rollback, *proposals.prepare_replan(rollback, by=scenario.rae))
     for _ in range(2):
         reload_panel(page)
         expect(get_button(page, APPROVE)).to_have_count(0)

@@ -12,7 +12,7 @@ from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.file_format.parser import parse
 from apps.releases.identity.names import parse_name
@@ -21,7 +21,7 @@ from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks.engine.release_cause import find_release_cause
 from apps.rollbacks.freezes.exemptions import is_exempt
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.fetching import fetch_due
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.timeline.models import Event

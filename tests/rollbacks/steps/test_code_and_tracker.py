@@ -10,11 +10,11 @@ import pytest
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

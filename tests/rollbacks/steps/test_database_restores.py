@@ -10,10 +10,10 @@ import pytest
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.providers.registry import get_provider
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

@@ -7,15 +7,14 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.releases.tracking import host_polling
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups import proposals as group_proposals
-from apps.rollbacks.models.runs import Attempt, Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.models import Attempt, Rollback
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, FIXED_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -54,7 +53,7 @@ def run_playbook(
     revision = get_shipped_revision(incident.organisation, playbook)
     target = incident.environment.deployments.get(version=version)
     incident = Incident.objects.get(pk=incident.pk)
-    run = proposing.propose(*proposing.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
+    run = proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
     lifecycle.vote_on_run(
         run, Ballot("approve", run.plan_hash, accepts=list_statements(run.approval_request)), by=approver
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks.states import RollbackState
 from tests.communications.fake_services import mail_server
 from tests.providers.factories import ConnectionFactory

@@ -11,9 +11,9 @@ import pytest
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario

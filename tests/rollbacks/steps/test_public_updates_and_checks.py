@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.deployments.models.services import EnvironmentConnection
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import provider_checks
 from tests.providers.factories import ConnectionFactory
 

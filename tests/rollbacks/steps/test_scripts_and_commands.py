@@ -14,8 +14,8 @@ from apps.accounts.models import Person
 from apps.checklists.models import Item
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import Deployment
-from apps.rollbacks.models.runs import Rollback
+from apps.deployments.models import Deployment
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory

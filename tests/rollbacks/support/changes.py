@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from apps.rollbacks.api.log import get_log_queryset, serialize_log_row
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.operator_actions import unverifiable_rollback  # noqa: F401 - a fixture
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.playbooks.lifecycle import revisions
+from apps.playbooks import lifecycle
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 
@@ -12,7 +12,7 @@ from tests.accounts.factories import PersonFactory
 def create_draft(scenario: Any, text: str) -> tuple[Any, Any]:
     """Return a new author and their draft."""
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
-    return author, revisions.create_draft(scenario.organisation, by=author, content=text)
+    return author, lifecycle.create_draft(scenario.organisation, by=author, content=text)
 
 
 def fetch_dry_run(author: Any, draft: Any, **query: Any) -> Any:

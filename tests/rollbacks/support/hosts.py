@@ -6,15 +6,14 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations as incidents
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle as incidents
+from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.shipped import publish_applicable
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks.models import Rollback
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.accounts.factories import PersonFactory
@@ -60,8 +59,8 @@ class HostedIncident:
         content = PLAYBOOK_HEADER + "".join(f"  - {{{step}}}\n" for step in steps)
         revision = RevisionFactory(organisation=self.commander.organisation, content=content, published=True)
         target = self.incident.environment.deployments.get(version=GOOD_VERSION)
-        prepared = proposing.prepare(self.incident, by=self.commander, revision=revision, target=target, inputs={})
-        return proposing.propose(*prepared)
+        prepared = proposals.prepare(self.incident, by=self.commander, revision=revision, target=target, inputs={})
+        return proposals.propose(*prepared)
 
     def finish(self, run: Rollback, time_step: timedelta) -> Rollback:
         """Approve the run and advance it until it stops, skipping `time_step` at each wait."""

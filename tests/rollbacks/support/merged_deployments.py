@@ -1,6 +1,6 @@
 """Helpers shared by `test_merged_deployments.py` and related tests."""
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 
 
 def store_second_row(deployment):

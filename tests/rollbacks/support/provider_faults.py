@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 
 ONLY_HOSTING = """
 version: 1

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.conftest import Scenario
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.rollbacks.models.runs import DatabaseIdentity
+from apps.rollbacks.models import DatabaseIdentity
 
 EARLIER_CLUSTER_ID = "7000000000000000000/00000001"
 

@@ -9,10 +9,10 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.rollbacks import lifecycle
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.adapters.support import databases
 from tests.adapters.support.databases import get_password, get_user, reset_orders, scratch_database
 from tests.adapters.support.relay import Relay

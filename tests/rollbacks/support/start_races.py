@@ -17,7 +17,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle
-from apps.rollbacks.models.runs import Plan, Rollback
+from apps.rollbacks.models import Plan, Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.racing import RaceOutcome, RacePool, race_pool

@@ -6,7 +6,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
 from tests.rollbacks.conftest import Scenario

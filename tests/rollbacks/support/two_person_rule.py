@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.deployments.models.services import Environment
-from apps.incidents.lifecycle import operations
+from apps.deployments.models import Environment
+from apps.incidents import lifecycle
 from apps.providers.models import Connection
-from apps.rollbacks.models.runs import Rollback
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.conftest import Scenario
 
@@ -44,7 +44,7 @@ def create_twin_environment(
 
 def propose_in(scenario: Scenario, other_environment: Environment, text: str = NO_APPROVAL_PLAYBOOK) -> Rollback:
     """Propose a rollback in the given environment as rae."""
-    incident = operations.declare(
+    incident = lifecycle.declare(
         scenario.organisation,
         by=scenario.rae,
         title="Twin",
@@ -53,10 +53,10 @@ def propose_in(scenario: Scenario, other_environment: Environment, text: str = N
         environment=other_environment,
     )
     target = other_environment.deployments.get(good=True)
-    proposal_input, draft = proposing.prepare(
+    proposal_input, draft = proposals.prepare(
         incident, by=scenario.rae, revision=scenario.publish(text), target=target, inputs={}
     )
-    return proposing.propose(proposal_input, draft)
+    return proposals.propose(proposal_input, draft)
 
 
 def get_production_connection(scenario: Scenario) -> Connection:

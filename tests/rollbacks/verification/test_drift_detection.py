@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from apps.rollbacks.engine.drift_watch import check_finished_runs
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING
 

@@ -9,7 +9,7 @@ from apps.core.clock import frozen_at
 from apps.deployments import events as deployment_events
 from apps.deployments.services import lifecycle
 from apps.health.models import ProbeRound, ReleaseObservation, VerificationSample
-from apps.incidents.models.incidents import Incident
+from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.merging import merge_deployments

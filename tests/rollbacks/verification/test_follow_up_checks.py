@@ -9,10 +9,10 @@ import pytest
 
 from apps.checklists.models import Checklist
 from apps.core.clock import database_now
-from apps.incidents.lifecycle import operations
+from apps.incidents import lifecycle
 from apps.notifications.models import Notification
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import FollowUpStage, Rollback
+from apps.rollbacks.models import FollowUpStage, Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.rollbacks.verification.follow_up_checks import CheckSample, CheckStatus, evaluate_stage
 from apps.timeline.consumers import consume_events
@@ -103,7 +103,7 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> N
     rollback = create_finished_run(scenario)
     item = Checklist.objects.get(title="The first half hour").items.get()
     assert item.due_at == pytest.approx(rollback.finished_at + timedelta(minutes=30), abs=timedelta(seconds=5))
-    operations.resolve(scenario.incident, by=scenario.rae)
+    lifecycle.resolve(scenario.incident, by=scenario.rae)
     # The first stage is checked once now, and passes when its 30 minutes are over.
     assert follow_up_checks.run_due_checks() == 1
     assert follow_up_checks.run_due_checks() == 0
@@ -141,7 +141,7 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     assert "Follow-up checks failed: The first half hour." in page
     assert "Propose another rollback" in page
     assert "View checks" in browser.get(scenario.incident.get_absolute_url()).content.decode()
-    operations.resolve(scenario.incident, by=scenario.rae)  # resolving acknowledges the failure
+    lifecycle.resolve(scenario.incident, by=scenario.rae)  # resolving acknowledges the failure
     assert "View checks" not in browser.get(scenario.incident.get_absolute_url()).content.decode()
 
 

@@ -13,7 +13,7 @@ from apps.core.clock import database_now
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.models.runs import Rollback, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.verification.hold_time import HoldProgress, apply_poll
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import database_now
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.providers.registry import get_provider
 from apps.releases.tracking import host_polling
 from apps.releases.tracking.live_status import get_live_status

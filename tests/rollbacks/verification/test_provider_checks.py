@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models.services import EnvironmentConnection
+from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import library
 from apps.rollbacks.interventions import diagnosis, options
-from apps.rollbacks.models.runs import LogLine, Rollback
+from apps.rollbacks.models import LogLine, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import provider_checks
 from tests.adapters.support.foreign import FakeVendor, running_vendor

@@ -4,8 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from apps.rollbacks import events
-from apps.rollbacks.proposals import proposing
+from apps.rollbacks import events, proposals
 from apps.timeline.audit_log import get_events_about
 from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.checks.support.probing import probe_environment
@@ -29,9 +28,9 @@ def test_instant_rollback_judges_the_sign_in_page(provider_simulators, tmp_path,
         # Every released version published this check, and a published revision cannot change.
         assert "check: {path: /, status: 200, within_seconds: 180}" in revision.content
         target = environment.deployments.get(version=GOOD_VERSION)
-        prepared = proposing.prepare(hosted.incident, by=hosted.commander, revision=revision, target=target, inputs={})
+        prepared = proposals.prepare(hosted.incident, by=hosted.commander, revision=revision, target=target, inputs={})
 
-        run = hosted.finish(proposing.propose(*prepared), timedelta(seconds=5 if status == 200 else 60))
+        run = hosted.finish(proposals.propose(*prepared), timedelta(seconds=5 if status == 200 else 60))
 
     assert run.state == state, run.reason
     step, result = run.steps.get(kind="check"), f"/ redirected to /accounts/login/, which returned {status}"

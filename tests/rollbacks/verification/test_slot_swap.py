@@ -4,9 +4,8 @@ import pytest
 
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
-from apps.rollbacks import lifecycle
+from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop
-from apps.rollbacks.proposals import proposing
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import PersonFactory
@@ -27,7 +26,7 @@ def test_failed_azure_swap_fails_the_step_with_its_reason(simulators: Simulators
     incident = declare_incident(environment, commander)
     revision = get_shipped_revision(commander.organisation, "instant-rollback")
     target = environment.deployments.get(version=GOOD_VERSION)
-    run = proposing.propose(*proposing.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
+    run = proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
     risks = list_statements(run.approval_request)
     lifecycle.vote_on_run(run, Ballot("approve", run.plan_hash, accepts=risks), by=approver)
     driver.control("fail_next_rollout")

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.portal.views.client_zipapp import build_archive
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.live_sync import apply_host_report

@@ -9,12 +9,12 @@ from functools import partial
 import pytest
 from django.test import Client
 
-from apps.deployments.models.services import Environment
-from apps.playbooks.lifecycle import revisions as playbooks
+from apps.deployments.models import Environment
+from apps.playbooks import lifecycle as playbooks
 from apps.providers.runners.channel import DatabaseChannel
 from apps.releases.tracking import host_polling
 from apps.rollbacks.engine import loop
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.runner.compose.files import add_hold

@@ -9,8 +9,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.deployments.models.images import RegistryImage
-from apps.deployments.models.services import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RegistryImage
 from apps.readiness.checking import run_check
 from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.models import EnvironmentReadiness

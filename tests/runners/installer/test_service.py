@@ -17,7 +17,8 @@ from rollback_portal.runner.installer.host import Host
 DEPLOY_USER_ID = 54321
 EDIT_AS_RUNNER = """
 import os, pathlib, subprocess, sys
-from rollback_portal.runner import compose_files, service_user
+from rollback_portal.runner.compose import files as compose_files
+from rollback_portal.runner.system import service_user
 
 service_user.switch_user(54322, 54322, keep_file_access=True)
 assert os.getresuid() == (54322, 54322, 54322)

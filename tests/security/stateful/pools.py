@@ -11,12 +11,11 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Duty, Person, Role
-from apps.deployments.models.connection_roles import ROLES
-from apps.deployments.models.services import Environment
+from apps.deployments.models import ROLES, Environment
 from apps.detection.models import Watch
 from apps.detection.trigger import get_trigger_key
 from apps.detection.watches import list_triggers
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from apps.playbooks.models import Revision
 from tests.security.stateful.configurations import COLLEAGUE_EMAIL, TRIGGERS, build_playbook
 from tests.security.stateful.objects import MODELS, MissingObjectError

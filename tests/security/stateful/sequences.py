@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from apps.incidents.models.incidents import Severity
+from apps.incidents.models import Severity
 from tests.security.stateful.configurations import CONFIGURATIONS, Configuration, Snapshots
 from tests.security.stateful.generator import generate_call
 from tests.security.stateful.objects import MissingObjectError

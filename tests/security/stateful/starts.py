@@ -12,11 +12,11 @@ from django.db.models.functions import Now
 from apps.accounts.models import Organisation
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import list_statements
-from apps.deployments.models.services import Environment
+from apps.deployments.models import Environment
 from apps.detection.models import Watch
 from apps.drills.models import DrillSchedule
 from apps.playbooks.models import Playbook
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from tests.security.stateful.objects import MissingObjectError
 from tests.security.stateful.portal import Portal, Response
 from tests.security.stateful.steps import Step

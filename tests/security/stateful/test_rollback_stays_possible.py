@@ -2,11 +2,11 @@
 
 import pytest
 
-from apps.deployments.models.services import Environment
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.readiness.evaluation import evaluate
 from apps.readiness.results import CheckName, ReadinessState
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.states import RollbackState
 from tests.security.stateful.sequences import Player, list_swarms

@@ -7,7 +7,7 @@ import jsonschema
 from django.db.models.functions import Now
 from standardwebhooks import Webhook
 
-from apps.incidents.lifecycle import operations as incidents
+from apps.incidents import lifecycle as incidents
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from apps.webhooks import worker

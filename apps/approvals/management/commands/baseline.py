@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandParser
 
 from apps.approvals.baseline import review
-from apps.people.management.errors import as_command_error, get_organisation
+from apps.people.management import as_command_error, get_organisation
 
 
 class Command(BaseCommand):

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from apps.accounts.authentication.token_format import SCOPES
+from apps.accounts.authentication import SCOPES
 from apps.accounts.models import Person
 from apps.people.access import tokens
 from apps.people.management.errors import as_command_error, get_organisation

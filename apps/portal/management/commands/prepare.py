@@ -24,7 +24,7 @@ from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
 from apps.rollbacks.engine import known_keys, restore_guard
-from apps.rollbacks.models.runs import KnownKeys
+from apps.rollbacks.models import KnownKeys
 
 
 class Command(BaseCommand):

@@ -5,7 +5,7 @@ import sys
 from django.core.management.base import BaseCommand, CommandError
 
 from apps.providers.connections import key_rotation
-from apps.providers.connections.credentials import EncryptionKeysError
+from apps.providers.encryption import EncryptionKeysError
 
 
 class Command(BaseCommand):

@@ -9,7 +9,7 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.playbooks.matrix.matrix import MatrixRow
+from apps.playbooks.matrix import MatrixRow
 from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.decision_record import option_as_json, serialize_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy

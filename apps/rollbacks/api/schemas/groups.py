@@ -10,20 +10,18 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field
 
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.visibility import filter_by_visibility, get_internal_visibility
+from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests.joint_votes import is_request_satisfied
-from apps.approvals.voters.voters import list_open_slots
-from apps.deployments.models.services import Environment
-from apps.releases.tracking.live_status import get_live_status
+from apps.approvals.requests import is_request_satisfied
+from apps.approvals.voters import list_open_slots
+from apps.deployments.models import Environment
+from apps.releases.tracking import get_live_status
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.api.schemas.outcomes import PlannedEffect
 from apps.rollbacks.api.schemas.plans import RollbackDeployment, RollbackPlaybook
 from apps.rollbacks.api.schemas.rollbacks import RollbackSummaryResponse
 from apps.rollbacks.groups import coordinator, permissions
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.web.rest_api import Formerly, ResponseSchema
 

@@ -8,14 +8,14 @@ from typing import Annotated, Self
 from django.conf import settings
 from pydantic import Field, JsonValue
 
-from apps.playbooks.definition.effects import EffectKind
+from apps.playbooks.definition import EffectKind
 from apps.rollbacks.advice.fallback_playbook import Fallback
 from apps.rollbacks.advice.reproposal import Reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.interventions.failure_summary import FailureSummary, StopKind
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.progress.attempt_groups import AttemptGroup

@@ -9,10 +9,10 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.deployments.models.services import Deployment
+from apps.deployments.models import Deployment
 from apps.playbooks.models import Revision
 from apps.rollbacks.dependents import Dependent
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
 from apps.rollbacks.planning.formatting import list_destructive_previews
 from apps.rollbacks.planning.plan_types import PlanDocument

@@ -12,9 +12,8 @@ from django.utils import timezone
 from pydantic import Field
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.actors import Principal
-from apps.accounts.permissions.checks import may
-from apps.approvals.api.schemas import ApprovalStatus
+from apps.accounts.permissions import Principal, may
+from apps.approvals.api import ApprovalStatus
 from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.advice.reproposal import find_reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
@@ -42,7 +41,7 @@ from apps.rollbacks.api.schemas.steps import RollbackFollowUpStage, RollbackStep
 from apps.rollbacks.causes import Cause, find_run_cause
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.interventions.failure_summary import build_summary
-from apps.rollbacks.models.runs import Attempt, Rollback
+from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.outcomes.changes import get_changes
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes

@@ -9,11 +9,11 @@ from uuid import UUID
 from pydantic import Field
 from typing_extensions import TypedDict
 
-from apps.providers.api.runners import RunnerJobResponse
-from apps.providers.runners.summaries import JobSummary
+from apps.providers.api import RunnerJobResponse
+from apps.providers.runners import JobSummary
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.models.runs import FollowUpStage, Step
+from apps.rollbacks.models import FollowUpStage, Step
 from apps.rollbacks.progress.runner_jobs import StepJobs
 from apps.rollbacks.progress.stages import build_stage_row
 from apps.rollbacks.progress.steps import get_support_url

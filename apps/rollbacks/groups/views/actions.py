@@ -15,7 +15,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.rollbacks import commands
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.views.pages import get_first_member_or_404, render_page
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.views.actions import apply_control_action, submit_vote
 from apps.rollbacks.views.panel import get_return_url
 from apps.web.requests import Request

@@ -8,16 +8,15 @@ from django import forms
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
-from apps.playbooks.definition.playbook import Input
+from apps.deployments.models import Environment
+from apps.incidents.impact import focus_on_environment
+from apps.incidents.models import Incident
+from apps.playbooks.definition import Input
 from apps.playbooks.models import Playbook
-from apps.releases.targets.candidates import Target, list_targets, select_proposal_target
-from apps.releases.targets.identifiers import list_unstored_releases
+from apps.releases.targets import Target, list_targets, list_unstored_releases, select_proposal_target
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.recent_changes import may_be_default
@@ -65,7 +64,7 @@ class MemberForm(forms.Form):
         unfinished_run: Rollback | None = None,
     ) -> None:
         """Build one environment's row of the proposal form. `values` are its field values, without the form prefix."""
-        self.incident = scope.focus_on_environment(incident, environment)
+        self.incident = focus_on_environment(incident, environment)
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))

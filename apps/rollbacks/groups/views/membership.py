@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.deployments.models.services import FreezeSwitch
+from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 

@@ -10,22 +10,20 @@ from django.shortcuts import render
 from django.urls import reverse
 from django.views.decorators.http import require_GET
 
-from apps.accounts.authentication.reauthentication import pop_pending_form
+from apps.accounts.authentication import pop_pending_form
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions.checks import may
-from apps.accounts.permissions.visibility import get_internal_visibility
-from apps.approvals.requests.ballot import Ballot
-from apps.approvals.views.forms import read_submitted_vote
+from apps.accounts.permissions import get_internal_visibility, may
+from apps.approvals.requests import Ballot
+from apps.approvals.views import read_submitted_vote
 from apps.core.exceptions import NotFoundError
-from apps.incidents.timeline import streams
-from apps.people.sign_in.allauth_adapter import get_next_url
+from apps.incidents.timeline import page_stream, poll_incident
+from apps.people.sign_in import get_next_url
 from apps.rollbacks.groups.views.progress import GroupProgress, load_progress
 from apps.rollbacks.groups.views.shared_context import TOPIC, build_shared_context
 from apps.rollbacks.groups.views.viewer_context import build_viewer_context
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.views.panel import PanelOptions, get_return_url, read_submitted_ballot
-from apps.timeline.live import stream
+from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 
 
@@ -37,13 +35,13 @@ def group_detail(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def group_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
-    return streams.page_stream(request, TOPIC, get_first_member_or_404(request, pk))
+    return page_stream(request, TOPIC, get_first_member_or_404(request, pk))
 
 
 @require_GET
 def group_progress(request: Request, pk: UUID) -> HttpResponse:
     """Return the stream's fragments for clients that poll."""
-    return streams.poll_incident(request, TOPIC, get_first_member_or_404(request, pk))
+    return poll_incident(request, TOPIC, get_first_member_or_404(request, pk))
 
 
 @require_GET
@@ -68,7 +66,7 @@ def build_panel_context(request: Request, progress: GroupProgress, options: Pane
 def render_page(request: Request, pk: UUID, *, error_field: str = "", status: int = 200) -> HttpResponse:
     """Render a rollback group's page. The approval form keeps what the user had entered."""
     # Live updates resume from this event. Read it before the page's data, so that no change in between is missed.
-    cursor = stream.get_latest_seq(request.organisation.pk)
+    cursor = get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
     group = progress.group
     options = PanelOptions(get_return_url(request, group), group.plan_hash, is_expanded=bool(request.POST))

@@ -9,17 +9,15 @@ from functools import cached_property
 from itertools import groupby
 from uuid import UUID
 
-from apps.accounts.permissions.scopes import get_scope
-from apps.accounts.permissions.visibility import Visibility
-from apps.approvals.rules.slots import join_names
+from apps.accounts.permissions import Visibility, get_scope
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
-from apps.deployments.models.live_sources import SOURCE_REGISTRATION
+from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
-from apps.releases.tracking.live_status import LiveStatus, get_live_status
+from apps.releases.tracking import LiveStatus, get_live_status
 from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
-from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.runs import FollowUpStage, Rollback, Step
+from apps.rollbacks.models import FollowUpStage, Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.changes import has_run
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome

@@ -14,14 +14,12 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.permission_codes import PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions.checks import may, may_in_any_scope
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.impact import scope
-from apps.incidents.impact.environment_status import list_statuses
-from apps.incidents.impact.scope import MAX_ENVIRONMENTS
-from apps.incidents.models.incidents import Incident
+from apps.incidents.impact import MAX_ENVIRONMENTS, focus_on_environment, list_statuses
+from apps.incidents.models import Incident
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
 from apps.rollbacks.groups import proposals
@@ -36,7 +34,7 @@ from apps.rollbacks.groups.views.proposal_form import (
     parse_rows,
 )
 from apps.rollbacks.groups.views.viewer_context import list_remaining
-from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.presenters import collect
@@ -154,7 +152,7 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
     """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
     if not may(preview.requester, SEE_INTERNAL, preview.environment):
         return []
-    suggestion = list_recent_changes(scope.focus_on_environment(preview.incident, preview.environment)).suggestion
+    suggestion = list_recent_changes(focus_on_environment(preview.incident, preview.environment)).suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 

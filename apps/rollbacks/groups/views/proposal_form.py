@@ -15,16 +15,16 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.deployments.models.services import Environment
-from apps.incidents.impact import scope
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Environment
+from apps.incidents.impact import MAX_ENVIRONMENTS, focus_on_environment
+from apps.incidents.models import Incident
 from apps.rollbacks.groups.proposals import MAX_MEMBERS, MemberRequest
 from apps.rollbacks.groups.views.member_form import MemberForm
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
 from apps.rollbacks.states import FINAL_STATES
-from apps.web.pickers.registry import get_picker
+from apps.web.pickers import get_picker
 
 INVALID_MEMBER_MESSAGE = "Correct the errors below, or leave those environments out."
 
@@ -96,7 +96,7 @@ def parse_rows(data: QueryDict) -> Rows:
 def parse_ids(texts: Sequence[str]) -> list[UUID]:
     """Return the valid IDs, up to as many as an incident can affect."""
     ids = []
-    for text in texts[: scope.MAX_ENVIRONMENTS]:
+    for text in texts[:MAX_ENVIRONMENTS]:
         try:
             ids.append(UUID(text))
         except ValueError:
@@ -192,7 +192,7 @@ class GroupProposalForm:
         """Return the environment's playbooks, loaded once for environments that are alike."""
         key = (environment.service_id, environment.kind, environment.connected_roles)
         if key not in self._playbooks:
-            self._playbooks[key] = list_available(scope.focus_on_environment(incident, environment), "rollback")
+            self._playbooks[key] = list_available(focus_on_environment(incident, environment), "rollback")
         return self._playbooks[key]
 
 

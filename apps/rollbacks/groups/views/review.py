@@ -8,7 +8,7 @@ from typing import Any
 from django.db.models import prefetch_related_objects
 
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
+from apps.approvals.views import CARD_PREFETCHES, build_card
 from apps.rollbacks.groups.views.progress import MemberProgress
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.next_actions import list_next_action_notes

@@ -9,23 +9,23 @@ from datetime import datetime
 from django.template.loader import render_to_string
 from django.utils import timezone
 
-from apps.accounts.permissions.visibility import Visibility
+from apps.accounts.permissions import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.states import ApprovalState
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
-from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.models.services import Freeze
-from apps.incidents.page.labels import get_label
-from apps.incidents.timeline.streams import get_audience_visibility
+from apps.deployments.freezes import format_scope
+from apps.deployments.models import Freeze
+from apps.incidents.page import get_label
+from apps.incidents.timeline import get_audience_visibility
 from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
-from apps.rollbacks.models.runs import Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import LossStatus, list_loss_statuses
 from apps.rollbacks.presenters import PlanReview, collect
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
-from apps.timeline.live import stream
+from apps.timeline.live import get_latest_seq, live_topic
 from apps.timeline.models import Event
 
 TOPIC = "rollback-group"  # keyed by the audience's first visible member, against which access is checked
@@ -71,11 +71,11 @@ def is_relevant_event(event: Event, key: str) -> bool:
     return event.subject_kind in PRODUCTION_SUBJECT_KINDS or run_page.is_relevant_event(event, key)
 
 
-@stream.live_topic(TOPIC, concerns=is_relevant_event)
+@live_topic(TOPIC, concerns=is_relevant_event)
 def render_fragments(key: str, audience: str) -> str:
     """Render the page's partials for the stream and for polling."""
     organisation_id, group_id = Rollback.objects.values_list("organisation_id", "group_id").get(pk=key)
-    cursor = stream.get_latest_seq(organisation_id)  # first, so that the content is never older than the cursor
+    cursor = get_latest_seq(organisation_id)  # first, so that the content is never older than the cursor
     visibility = get_audience_visibility(audience)
     context = build_shared_context(load_progress(group_id, visibility), visibility)
     return render_to_string("rollbacks/groups/_partials.html", {**context, "stream_cursor": cursor})

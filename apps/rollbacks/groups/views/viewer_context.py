@@ -9,11 +9,11 @@ from django.db.models import prefetch_related_objects
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.permissions.visibility import can_see
+from apps.accounts.permissions import can_see
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.requests import joint_votes, self_approval
-from apps.approvals.rules.slots import join_names
+from apps.approvals.requests import VoteScope, get_vote_scope, is_request_satisfied, needs_no_approvers
+from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
@@ -98,7 +98,7 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     group = progress.group
     approval_requests = [run.approval_request for run in progress.status.members]
     prefetch_related_objects(approval_requests, "slots", "votes")
-    vote_scope = joint_votes.get_vote_scope(person, approval_requests, now=database_now())
+    vote_scope = get_vote_scope(person, approval_requests, now=database_now())
     role_labels = get_role_names(group.organisation_id)
     required_votes = vote_scope.assignments  # those that the viewer would cast, each on behalf of one role
     roles = [role_labels.get(assignment.role, assignment.role) for _request, assignment in required_votes]
@@ -129,7 +129,7 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     }
 
 
-def _build_coverage_context(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> dict[str, object]:
+def _build_coverage_context(progress: GroupProgress, vote_scope: VoteScope) -> dict[str, object]:
     """Return the environments that the viewer's decision covers."""
     members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
     environments = [member.run.environment for member in members]
@@ -139,7 +139,7 @@ def _build_coverage_context(progress: GroupProgress, vote_scope: joint_votes.Vot
     }
 
 
-def _build_joint_request(progress: GroupProgress, vote_scope: joint_votes.VoteScope) -> ApprovalRequest:
+def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> ApprovalRequest:
     """Return an unsaved summary of the group's approval requests, for a template that displays a single request.
 
     It is a copy of the request with the earliest deadline, with the data losses and risks of several plans combined.
@@ -172,13 +172,13 @@ def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
     return sorted(service.name for service in dependents - services)
 
 
-def _get_verb(vote_scope: joint_votes.VoteScope, status: GroupStatus) -> str:
+def _get_verb(vote_scope: VoteScope, status: GroupStatus) -> str:
     """Return the label of the viewer's decision button."""
     if vote_scope.assignments:  # the viewer would cast a required vote
         return "Approve"
     # The viewer only confirms plans that need no approvers. That starts the group, unless other requests are pending.
     other_requests = [run.approval_request for run in status.members if run.approval_request not in vote_scope.requests]
-    return "Start" if all(map(joint_votes.is_request_satisfied, other_requests)) else "Confirm"
+    return "Start" if all(map(is_request_satisfied, other_requests)) else "Confirm"
 
 
 def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
@@ -188,7 +188,7 @@ def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
         request = member.run.approval_request
         if request.state != ApprovalState.OPEN:
             continue
-        if self_approval.needs_no_approvers(request) or joint_votes.is_request_satisfied(request):
+        if needs_no_approvers(request) or is_request_satisfied(request):
             continue
         required_roles = [slot.roles for slot in request.slots.all()]  # for each required vote, who may cast it
         requests_by_roles[repr(required_roles)] = request  # a list is not hashable

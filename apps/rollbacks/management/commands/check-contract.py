@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from apps.people.management.errors import as_command_error, ask_confirmation
+from apps.people.management import as_command_error, ask_confirmation
 from apps.providers.models import Connection
 from apps.rollbacks.contract_checks.checks import Releases, get_label
 from apps.rollbacks.contract_checks.session import ContractSession

@@ -5,13 +5,16 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from apps.deployments import validation
-from apps.deployments.freezes.forms import FreezeScheduleForm
-from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.lifecycle import clean_schedule, freeze_all
-from apps.deployments.freezes.shared_accounts import attach_shared_connections
-from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, ScheduleInput
-from apps.deployments.services import lifecycle
-from apps.people.management.errors import as_command_error
+from apps.deployments.freezes import (
+    FreezeScheduleForm,
+    attach_shared_connections,
+    clean_schedule,
+    format_scope,
+    freeze_all,
+    start_freeze,
+)
+from apps.deployments.models import REPEAT_INTERVALS, ScheduleInput
+from apps.people.management import as_command_error
 from apps.rollbacks.freezes.blocked_runs import filter_blocked_by, list_freezable_runs
 from apps.rollbacks.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
@@ -43,7 +46,7 @@ class Command(BaseCommand):
                 clean_schedule(person.organisation, schedule, stops=frozen_activity, scope="all")
                 freeze = freeze_all(person.organisation, by=person, stops=frozen_activity, reason=reason)
             else:
-                freeze = lifecycle.start_freeze(
+                freeze = start_freeze(
                     person.organisation,
                     by=person,
                     stops=frozen_activity,

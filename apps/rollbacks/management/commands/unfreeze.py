@@ -9,12 +9,16 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
-from apps.deployments.freezes.kill_switch import format_scope
-from apps.deployments.freezes.lifting import cancel_own_freeze, format_lift_extent, lift_as_operator, select_occurrence
-from apps.deployments.models.freezes import FreezeState
-from apps.deployments.models.services import Freeze
-from apps.deployments.services import lifecycle
-from apps.people.management.errors import as_command_error
+from apps.deployments.freezes import (
+    cancel_own_freeze,
+    format_lift_extent,
+    format_scope,
+    lift_as_operator,
+    select_occurrence,
+)
+from apps.deployments.models import Freeze, FreezeState
+from apps.deployments.services import request_lift
+from apps.people.management import as_command_error
 from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
 from apps.rollbacks.management.arguments import (
     add_freeze_arguments,
@@ -77,7 +81,7 @@ class Command(BaseCommand):
         with transaction.atomic():
             approval_request = _get_reusable_request(freeze, series=series)
             if approval_request is None:
-                approval_request = lifecycle.request_lift(freeze, by=person, reason=reason, series=series)
+                approval_request = request_lift(freeze, by=person, reason=reason, series=series)
             if approver:  # the operator, who runs this command, names the approver in place of a vote
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
 

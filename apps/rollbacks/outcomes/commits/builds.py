@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apps.deployments.models.services import Deployment
-from apps.deployments.models.versions import SHORT_COMMIT_LENGTH
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.rollbacks.models.runs import Rollback, Step
-from apps.rollbacks.models.stored_types import StoredBuild
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment
+from apps.releases.identity import ReleaseIdentity
+from apps.rollbacks.models import Rollback, Step, StoredBuild
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges, find_code_changes
 from apps.rollbacks.states import ComparisonStatus, StepState
 

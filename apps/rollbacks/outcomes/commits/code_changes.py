@@ -8,9 +8,9 @@ from typing import Any
 from django.utils import timezone
 
 from apps.approvals.models import ApprovalRequest
-from apps.deployments.models.services import Deployment
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.rollbacks.models.runs import Comparison, Rollback
+from apps.deployments.models import Deployment
+from apps.releases.identity import ReleaseIdentity
+from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.outcomes.commits.queue import MAX_PROPOSAL_AGE, get_repository_links, get_sha
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan

@@ -13,10 +13,9 @@ from django.db.models.functions import Now
 from apps.core.leases import Backoff, Lease, process_due
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import run_phases
-from apps.providers.connections import credentials
-from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.registry import get_provider
-from apps.rollbacks.models.runs import Comparison
+from apps.rollbacks.models import Comparison
 from apps.rollbacks.outcomes.commits.queue import (
     get_environments_without_comparison,
     get_proposals_without_comparison,
@@ -86,7 +85,7 @@ def _fetch(comparison: Comparison) -> dict[str, object]:
         raise ProviderError("The repository was disconnected.")
     provider = get_provider(link.connection.provider)
     assert isinstance(provider, SupportsCommitComparison)
-    config = credentials.load_config(link.connection)
+    config = load_config(link.connection)
     result = provider.compare_commits(config, comparison.live_commit, comparison.target_commit)
     return {
         "provider": provider.name,

@@ -10,13 +10,12 @@ from django.db.models.functions import Lower, Now
 
 from apps.accounts.models import Organisation
 from apps.core.task_isolation import process_each
-from apps.deployments.models.services import Deployment, Environment, EnvironmentConnection
-from apps.incidents.models.incidents import Incident
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
+from apps.incidents.models import Incident
 from apps.providers.registry import list_providers
-from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.targets.availability import IS_UNAVAILABLE
-from apps.releases.targets.eligibility import filter_default_targets
-from apps.rollbacks.models.runs import Comparison, Rollback
+from apps.releases.identity import ReleaseIdentity
+from apps.releases.targets import IS_UNAVAILABLE, filter_default_targets
+from apps.rollbacks.models import Comparison, Rollback
 from apps.rollbacks.states import ComparisonStatus
 from rollback_portal.sdk.capabilities.commits import SupportsCommitComparison
 from rollback_portal.sdk.shared.code_hosts import CODE_ROLE

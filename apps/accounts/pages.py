@@ -1,0 +1,3 @@
+"""Imports the modules that declare this app's pickers, search sources and live updates, so that pages find them."""
+
+from apps.accounts.authentication import sessions
