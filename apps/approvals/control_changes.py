@@ -36,7 +36,6 @@ from apps.approvals.rules.approvers import get_approvers
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
 from apps.approvals.rules.scopes import list_environments
-from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
@@ -47,6 +46,7 @@ from apps.people.users import (
     get_cached_duplicates,
 )
 from apps.timeline.audit_log import System, record_event
+from rollback_portal.text import join_names
 
 REQUEST_KIND = "control.change"
 REVIEW_ACTION = "baseline.review"  # approves earlier changes and makes none; also referenced in SQL

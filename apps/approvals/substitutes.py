@@ -15,8 +15,9 @@ from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.models import Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot, BaselineEntry
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import join_names, join_role_names
+from apps.approvals.rules.slots import join_role_names
 from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
+from rollback_portal.text import join_names
 
 
 def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, get_scope
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules import join_names
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
@@ -15,6 +14,7 @@ from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
+from rollback_portal.text import join_names
 
 MEMBER_FIELDS = ("approval_request", "environment__service", "environment__live", "target", "plan", "organisation")
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.rules import join_names
 from apps.core.base_path import with_base_path
 from apps.core.ids import new_id
 from apps.notifications.models import PersonalChannel
 from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people
+from rollback_portal.text import join_names
 
 SUBJECT = "Test notification"
 TEXT = "You requested this test in Rollback Portal. No action is needed."

@@ -12,7 +12,6 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules import join_names
 from apps.chat.role_mentions import ROLE_MENTION_RE
 from apps.communications.channels import format_channel_name
 from apps.communications.incidents.routes import build_route_message
@@ -38,6 +37,7 @@ from apps.status_pages.updates import (
     find_placeholders,
 )
 from apps.timeline.models import Visibility
+from rollback_portal.text import join_names
 
 SAMPLE_INCIDENT_ID = UUID(int=0)
 RULE_CHANNELS = {  # by connection role: channel, title, and destination in a sentence

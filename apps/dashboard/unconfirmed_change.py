@@ -7,10 +7,11 @@ from typing import NamedTuple
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility
 from apps.approvals.models import Rule
-from apps.approvals.rules import IMPACTS, SEVERITIES, expand_slots, join_names
+from apps.approvals.rules import IMPACTS, SEVERITIES, expand_slots
 from apps.incidents.impact import filter_confirmable, get_environment_ids
 from apps.incidents.models import Incident, RetainedAssessment
 from apps.playbooks.models import Playbook
+from rollback_portal.text import join_names
 
 
 class UnconfirmedChange(NamedTuple):

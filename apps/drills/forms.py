@@ -8,7 +8,6 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
-from apps.approvals.rules import join_names
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import ROLES
@@ -18,6 +17,7 @@ from apps.drills.pickers import get_drill_environments, get_non_production_envir
 from apps.drills.unattended.schedules import MAX_DAYS
 from apps.playbooks.models import Playbook
 from apps.web.pickers import get_picker, with_search_url
+from rollback_portal.text import join_names
 
 MAX_INELIGIBLE_ENVIRONMENTS = 10
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from apps.accounts.permissions import FULL_VISIBILITY
-from apps.approvals.rules import join_names
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.metrics.aggregation import MONTH, OVERALL, GroupKey, MetricStats, aggregate_metrics
@@ -15,6 +14,7 @@ from apps.metrics.definitions import METRICS, Metric
 from apps.metrics.metric_targets import MetricTarget, get_effective_targets
 from apps.metrics.selection import Selection
 from apps.rollbacks.models import Rollback
+from rollback_portal.text import join_names
 
 MET, NEAR, MISSED, NO_DATA = "met", "near", "missed", "nothing"
 

@@ -8,7 +8,6 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
-from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.notifications.models import PersonalChannel
 from apps.notifications.outbox import RelatedObjects, enqueue
@@ -17,6 +16,7 @@ from apps.paging import events, external_pagers, messages, recipients
 from apps.paging.models import Page, PageLevel
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.text import join_names
 
 ACKNOWLEDGEMENT_TIMEOUT = timedelta(minutes=5)
 REPEAT_INTERVAL = timedelta(minutes=15)

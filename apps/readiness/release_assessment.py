@@ -13,7 +13,6 @@ from datetime import datetime
 from django.conf import settings
 
 from apps.accounts.permissions import Visibility
-from apps.approvals.rules import join_names
 from apps.deployments.models import Deployment, Environment, ImageState
 from apps.readiness import current, gate_overrides
 from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
@@ -23,6 +22,7 @@ from apps.releases import gate
 from apps.releases.identity import Resolution
 from apps.releases.targets import Target, list_targets, select_default_target
 from apps.rollbacks.planning import ADDITIVE
+from rollback_portal.text import join_names
 
 TARGET_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)
 RISKY_IMAGE_STATES = (ImageState.INCOMPLETE, ImageState.TAG_MOVED)

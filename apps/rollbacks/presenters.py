@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, NamedTuple, TypeVar
 
-from apps.approvals.rules import join_names
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import Definition
 from apps.playbooks.library import get_definition
@@ -22,6 +21,7 @@ from apps.rollbacks.planning.plan_types import PlanDocument, SchemaVerdictSpec, 
 from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles
 from apps.rollbacks.states import RollbackState
+from rollback_portal.text import join_names
 
 T = TypeVar("T", covariant=True)
 MemberT = TypeVar("MemberT", bound="Member")

@@ -10,7 +10,6 @@ from itertools import chain
 from typing import Any
 
 from apps.playbooks.definition import Definition
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.classifier import Entry
 from apps.runbook_import.extraction.drafts import Draft, DraftSelector
 from apps.runbook_import.extraction.guidance import CATEGORY_DESCRIPTIONS, GuidanceExtractor
@@ -18,6 +17,7 @@ from apps.runbook_import.extraction.placeholders import BlankConverter
 from apps.runbook_import.extraction.steps import DraftStep
 from apps.runbook_import.extraction.valid_draft import build_valid_definition
 from apps.runbook_import.line_report import LineEntry, LineReport
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.choices import Choices, ImportQuestion
 from apps.runbook_import.outline.roles import ROLES_BY_CATEGORY
 from apps.runbook_import.outline.sections import Section, build_section_tree

@@ -16,9 +16,9 @@ from apps.playbooks.commands import is_offer_key
 from apps.playbooks.lifecycle import UNCHECKED_IMPORT
 from apps.playbooks.models import Document
 from apps.runbook_import import stored_drafts
-from apps.runbook_import.extraction.categories import BlockCategory
 from apps.runbook_import.importer import ImportResult, Outline, import_source, read_outline
 from apps.runbook_import.line_report import LineOutcome
+from apps.runbook_import.outline.categories import BlockCategory
 from apps.runbook_import.outline.choices import (
     ANY_SERVICE,
     DISCARD,

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.guidance import CATEGORY_DESCRIPTIONS, OMITTED_NOTE, GuidanceExtractor
 from apps.runbook_import.extraction.valid_draft import build_valid_definition
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.text.blocks import BlockKind, parse_blocks
 
 BASE_FIELDS = {"version": 1, "slug": "a", "name": "A", "steps": [{"name": "Roll back", "human": "Roll back."}]}

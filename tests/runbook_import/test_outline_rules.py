@@ -8,8 +8,8 @@ from contextlib import suppress
 import pytest
 
 from apps.playbooks.commands.shell import find_commands
-from apps.runbook_import.extraction.categories import BlockCategory
 from apps.runbook_import.importer import read_outline
+from apps.runbook_import.outline.categories import BlockCategory
 from apps.runbook_import.outline.choices import IN_ORDER, MERGED_QUESTIONS, Choices, QuestionKind
 from apps.runbook_import.outline.instructions import find_effects
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, STEP_ROLES, Role

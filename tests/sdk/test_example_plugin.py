@@ -61,4 +61,4 @@ def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scena
 
     assert run.state == "succeeded", [(step.state, step.message) for step in run.steps.all()]
     assert (acme_api.live, acme_api.write_count) == ("rel-1", 1)
-    assert host_polling.poll_now(environment).live == target
+    assert host_polling.poll_host_now(environment).live == target

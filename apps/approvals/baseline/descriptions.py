@@ -19,9 +19,9 @@ from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.baseline.entries import Entry, build_rule
 from apps.approvals.rules.descriptions import describe_rule
 from apps.approvals.rules.scopes import ServiceModel, list_environments
-from apps.approvals.rules.slots import join_names
 from apps.providers import registry
 from apps.providers.models import Connection, Runner
+from rollback_portal.text import join_names
 
 MAX_LISTED_ENVIRONMENTS = 5
 

@@ -18,11 +18,11 @@ from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
-from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
+from rollback_portal.text import join_names
 
 ACKNOWLEDGE_WITHIN_MINUTES = 60
 

@@ -15,12 +15,12 @@ from apps.accounts.models import Person, RoleAssignment
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.requests.audit import record_request_event
-from apps.approvals.rules.slots import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.web.rest_api import get_or_404
+from rollback_portal.text import join_names
 
 BATCH_SIZE = 100
 MAX_REASON_LENGTH = 300

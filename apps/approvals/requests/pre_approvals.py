@@ -14,10 +14,10 @@ from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import run_granted_handler
-from apps.approvals.rules.slots import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.text import join_names
 
 INELIGIBLE_APPROVERS_SQL = """
 SELECT q.id, min(p.name) FROM approvals_question q

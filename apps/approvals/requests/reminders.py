@@ -16,12 +16,12 @@ from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApproverSlot
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.queries import lock_request
-from apps.approvals.rules.slots import join_names
 from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.models import Event
+from rollback_portal.text import join_names
 
 MIN_REMINDER_INTERVAL = timedelta(minutes=1)
 

@@ -10,11 +10,12 @@ from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import expand_slots, join_names, join_role_names
+from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission, get_unreviewed_holdings
 from apps.people.users import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
+from rollback_portal.text import join_names
 
 MAX_LISTED_NAMES = 3
 

@@ -32,7 +32,6 @@ from apps.approvals.rules.slots import (
     describe_requirement,
     expand_slots,
     format_approvers,
-    join_names,
 )
 from apps.approvals.rules.vocabulary import (
     DATA_LOSS,

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from apps.approvals.models import Rule
-from apps.approvals.rules.slots import describe_requirement, join_names, join_role_names
+from apps.approvals.rules.slots import describe_requirement, join_role_names
 from apps.approvals.rules.vocabulary import IMPACTS, REQUEST_KINDS
+from rollback_portal.text import join_names
 
 
 def describe_rule(rule: Rule, names_by_role: Mapping[str, str]) -> str:

@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from apps.approvals.rules.combination import Combination
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, rank_requirement
-from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers, join_names
+from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers
+from rollback_portal.text import join_names
 
 NO_RULE_MESSAGE = "No approval needed: no rule requires one"
 MAX_LISTED_RULES = 2  # the page lists them all

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
+
+from rollback_portal.text import join_names
 
 
 class ApproverGroup(TypedDict, total=False):
@@ -63,15 +65,6 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
     # A comma separates two lists of alternatives: "A or B, and C or D".
     *leading_parts, last_part = parts
     return f"{' and '.join(leading_parts)}, and {last_part}"
-
-
-def join_names(names: Sequence[str], conjunction: str, *, limit: int | None = None) -> str:
-    """Join names into a natural-language list: "a, b and c", or with a `limit` of 2, "a, b and 1 more"."""
-    if limit is not None and len(names) > limit:
-        names = [*names[:limit], f"{len(names) - limit} more"]
-    if len(names) < 2:
-        return "".join(names)
-    return f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
 
 
 def join_role_names(roles: Iterable[str], names_by_role: Mapping[str, str], conjunction: str) -> str:

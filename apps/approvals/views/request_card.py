@@ -17,11 +17,12 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
 from apps.approvals.requests.reminders import get_reminder_times
 from apps.approvals.requests.satisfiability import list_eligible_ids
-from apps.approvals.rules.slots import expand_slots, join_names, join_role_names
+from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
 from apps.approvals.voters.voters import get_eligible_holdings
+from rollback_portal.text import join_names
 
 CARD_PREFETCHES = (
     "slots", "votes__person", "escalation_levels", "pending_acknowledgements__person",

@@ -15,7 +15,6 @@ from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import format_slot_roles
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters import list_open_slots
 from apps.chat.buttons import get_request_url
@@ -40,6 +39,7 @@ from apps.people.on_call import get_role_contacts
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
+from rollback_portal.text import join_names
 
 MAX_NAMES_LISTED = 5  # above this, show a count
 

@@ -12,13 +12,13 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings, list_open_slots
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.notifications.scoped_channels import list_connections
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
+from rollback_portal.text import join_names
 
 NO_CHANNEL_MESSAGE = "No chat, email or push notification channel is configured."
 MAX_NAMES_LISTED = 3

@@ -9,7 +9,6 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.permissions import Visibility as ScopeVisibility
-from apps.approvals.rules import join_names
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.health.status import get_health
@@ -26,6 +25,7 @@ from apps.rollbacks.states import RollbackState
 from apps.rollbacks.verification import find_effectiveness_event, get_unassessed_runs
 from apps.status_pages.updates import list_templates
 from apps.timeline.models import Visibility
+from rollback_portal.text import join_names
 
 STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
 MAX_MEMBERS_DETAILED = 3

@@ -19,7 +19,6 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, Scope, get_internal_visibility, get_scope
 from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.chat import group_progress
 from apps.chat.threads import enqueue_in_thread
@@ -51,6 +50,7 @@ from apps.status_pages.models import RouteTiming
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event, Visibility
+from rollback_portal.text import join_names
 
 FIRST_REMINDER_DELAY = timedelta(minutes=5)
 REMINDER_INTERVAL = timedelta(minutes=15)

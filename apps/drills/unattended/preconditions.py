@@ -8,7 +8,6 @@ from __future__ import annotations
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.requests import find_ineligible_approvers
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.models import ROLES, Environment, Freeze, FreezeSwitch, VerificationState
@@ -23,6 +22,7 @@ from apps.releases.verification import find_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import DrillSteps, PlanDraft, needs_target
 from apps.rollbacks.states import FINAL_STATES
+from rollback_portal.text import join_names
 
 SEVERITY = Severity.P3
 APPROVER_KEYS = ("all_of", "any_of", "needed", "right")

@@ -12,7 +12,6 @@ from django.db.models import Q
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
-from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
@@ -38,6 +37,7 @@ from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.web import double_submit
+from rollback_portal.text import join_names
 
 
 @transaction.atomic

@@ -34,7 +34,6 @@ from apps.approvals.rules import (
     enforce_removal_cooldown,
     evaluate_policy,
     get_approvers,
-    join_names,
     list_approver_roles,
 )
 from apps.approvals.states import ApprovalState
@@ -45,6 +44,7 @@ from apps.playbooks.definition.weaker_approvals import find_weakening
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
 from apps.timeline.audit_log import System
+from rollback_portal.text import join_names
 
 APPROVAL_KIND = "playbook.publish"
 SECOND_PERSON_ADVICE = "assign a required role to a second user."

@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from apps.accounts.permission_codes import APPROVE, PERMISSION_LABELS
-from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand_slots, join_names
+from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand_slots
 from apps.approvals.voters import find_unfillable_slots
 from apps.playbooks.definition.approval_rule import build_rule, get_playbook_impacts
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import SEVERITIES, Approvals, ChecklistItem, Definition
 from apps.playbooks.linter.findings import STEP_PATH_RE, Finding, warning
+from rollback_portal.text import join_names
 
 ANY_PRODUCTION_SCOPE = EnvironmentScope("", "", PRODUCTION)
 PROPOSER_ROLE = "incident-commander"  # usually the requester, who cannot approve their own request

@@ -28,7 +28,6 @@ from apps.approvals.rules import (
     explain_self_approval_cooldown,
     get_participants,
     get_people_with_login,
-    join_names,
 )
 from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings
 from apps.communications.approvals import find_unreachable_approvers
@@ -44,6 +43,7 @@ from apps.rollbacks.planning import (
     predict_step_policies,
 )
 from apps.web import rest_api
+from rollback_portal.text import join_names
 
 MAX_LISTED_NAMES = 3
 

@@ -7,7 +7,6 @@ from datetime import UTC, datetime, time
 
 from django.urls import reverse
 
-from apps.approvals.rules import join_names
 from apps.providers.connections import get_expiry
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import get_credentials_cause
@@ -22,6 +21,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from rollback_portal.sdk.check_support import EXPIRY_WARNING_PERIOD
 from rollback_portal.sdk.contract import ErrorCategory, Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
+from rollback_portal.text import join_names
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:

@@ -12,7 +12,6 @@ from datetime import datetime
 from django.db.models import QuerySet
 from django.urls import reverse
 
-from apps.approvals.rules import join_names
 from apps.deployments.models import NOTIFICATION_ROLES, ROLES, Environment
 from apps.drills.models import Drill, Outcome
 from apps.drills.states import DrillState
@@ -22,6 +21,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import load_plan
 from apps.rollbacks.states import APPLIED_STATES, RollbackState
+from rollback_portal.text import join_names
 
 
 @dataclass(frozen=True)

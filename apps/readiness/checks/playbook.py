@@ -12,7 +12,6 @@ from uuid import UUID
 
 from django.urls import reverse
 
-from apps.approvals.rules import join_names
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import find_blocks_in_environment
 from apps.deployments.models import ROLES, Freeze
@@ -37,6 +36,7 @@ from apps.rollbacks.planning import (
 from apps.rollbacks.verification import is_provider_check
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
+from rollback_portal.text import join_names
 
 REFUSAL_MESSAGE = "A proposal would be refused."
 DRY_RUN_INSTRUCTION = "Fix this problem or edit the playbook, then confirm it with a dry run."

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 from django.urls import reverse
 
-from apps.approvals.rules import join_names
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.services import find_probe_route
 from apps.deployments.validation import clean_public_url
@@ -24,6 +23,7 @@ from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
+from rollback_portal.text import join_names
 
 INSTRUCTION_BY_STATE = {
     RunnerState.OFFLINE: "Start the runner on its server, and check that it can reach the portal.",

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from django.conf import settings
 from django.urls import reverse
 
-from apps.approvals.rules import join_names
 from apps.deployments.models import Environment
 from apps.notifications.outbox import fit_subject
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckName, Fix, ReadinessState
+from rollback_portal.text import join_names
 
 MAX_LISTED_ENVIRONMENTS = 5
 MAX_LISTED_CHANGES = 10

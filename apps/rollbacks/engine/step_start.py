@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from apps.approvals.rules import join_names
 from apps.core.clock import database_now
 from apps.rollbacks import events
 from apps.rollbacks.engine.decisions import BeginStep
@@ -12,6 +11,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.text import join_names
 
 
 def begin_run(leased_run: LeasedRun) -> None:

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from apps.approvals.rules import join_names
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import FINAL_STATES, RollbackState
+from rollback_portal.text import join_names
 
 SETTLED_STATES = FINAL_STATES | {RollbackState.NEEDS_OPERATOR}  # nothing more happens without an operator
 

@@ -11,7 +11,7 @@ from django.utils.text import capfirst
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import get_role_names
-from apps.approvals.rules import describe_requirement, join_names
+from apps.approvals.rules import describe_requirement
 from apps.approvals.views import build_preview_card
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
@@ -40,6 +40,7 @@ from apps.rollbacks.states import (
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from rollback_portal.sdk.contract import IdempotencyClass
+from rollback_portal.text import join_names
 
 OPTION_LABELS = {
     "retry": "Retry",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from apps.approvals.rules import join_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import ROLES, Deployment
 from apps.incidents.models import Incident
@@ -12,6 +11,7 @@ from apps.playbooks.definition import DataLoss, Definition, can_run_in, get_inst
 from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 from apps.rollbacks.planning.effects import needs_target
+from rollback_portal.text import join_names
 
 NO_PLAYBOOK_MESSAGE = "No published playbook can run with this environment's connections."
 

@@ -10,7 +10,6 @@ from datetime import datetime, tzinfo
 
 from django.template.defaultfilters import pluralize
 
-from apps.approvals.rules import join_names
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment
 from apps.playbooks.definition import (
     Definition,
@@ -24,6 +23,7 @@ from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
+from rollback_portal.text import join_names
 
 Steps = Sequence[StepSpec]
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import may
-from apps.approvals.rules import join_names
 from apps.core.exceptions import PermissionResult, deny
 from apps.people.users import get_cached_duplicates
 from apps.providers import events
@@ -17,6 +16,7 @@ from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.timeline.models import Event
+from rollback_portal.text import join_names
 
 
 @dataclass(frozen=True)

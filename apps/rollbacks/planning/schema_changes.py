@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import UTC
 
-from apps.approvals.rules import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
 from rollback_portal.sdk.shared.catalogue.changes import Severity
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
+from rollback_portal.text import join_names
 
 READ_FINDING_CODE = "schema_read"
 MAX_LISTED_NAMES = 3

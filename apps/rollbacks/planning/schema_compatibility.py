@@ -17,7 +17,6 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.approvals.rules import join_names
 from apps.databases.evidence import AssessedChange, CatalogueEvidence, load_evidence
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import (
@@ -34,6 +33,7 @@ from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
+from rollback_portal.text import join_names
 
 ADDITIVE = "additive"
 AVAILABILITY_ACTIONS = frozenset({"pause", "unpause"})  # they leave the schema as it is

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from datetime import tzinfo
 
 from apps.accounts.time_zones import get_organisation_time_zone
-from apps.approvals.rules import join_names
 from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.effect_types import WORDING
 from apps.rollbacks.planning.effects import derive_effects
 from apps.rollbacks.planning.plan_types import PlanDocument
+from rollback_portal.text import join_names
 
 MAX_TITLE_LENGTH = 300  # of `ApprovalRequest.title`
 MAX_NAMED_ENVIRONMENTS = 6

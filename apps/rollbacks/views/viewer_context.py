@@ -15,7 +15,6 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals import permissions as approvals
 from apps.approvals.requests import may_start_without_approvers, needs_no_approvers
-from apps.approvals.rules import join_names
 from apps.approvals.single_operator import may_work_alone
 from apps.approvals.states import ApprovalState
 from apps.core.exceptions import NotFoundError
@@ -30,6 +29,7 @@ from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
 from apps.rollbacks.views.run_page import with_page_relations
 from apps.web.requests import Request
+from rollback_portal.text import join_names
 
 NOTHING_SENT_MESSAGE = "No requests have been sent, so nothing will change."
 APPROVAL_EXPIRED_MESSAGE = "The approval has expired. No requests were sent."

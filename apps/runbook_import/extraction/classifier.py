@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from itertools import zip_longest
 
 from apps.playbooks.commands import find_commands
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.facts import FACT_RE, has_only_facts
 from apps.runbook_import.extraction.steps import derive_step_name
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.instructions import (
     find_effects,
     is_instruction,

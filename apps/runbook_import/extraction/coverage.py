@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from apps.playbooks.commands import find_commands
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.classifier import Entry
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.choices import SECTION_QUESTIONS, Choices, ImportQuestion, QuestionKind
 from apps.runbook_import.outline.instructions import find_effects
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, STEP_ROLES, Role

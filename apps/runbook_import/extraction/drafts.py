@@ -11,11 +11,11 @@ from itertools import islice, pairwise
 
 from apps.playbooks.commands import find_commands
 from apps.playbooks.file_format import MAX_ENTRIES
-from apps.runbook_import.extraction.categories import BlockCategory
 from apps.runbook_import.extraction.classifier import Entry, classify_blocks
 from apps.runbook_import.extraction.coverage import CoverageChecker
 from apps.runbook_import.extraction.restores import ask_which_step_restores, flag_restore
 from apps.runbook_import.extraction.steps import DraftStep, link_steps, truncate_name
+from apps.runbook_import.outline.categories import BlockCategory
 from apps.runbook_import.outline.choices import (
     DESTRUCTIVE,
     IN_ORDER,

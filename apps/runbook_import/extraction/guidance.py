@@ -11,11 +11,11 @@ from typing import Any
 from apps.playbooks.definition import escape_braces
 from apps.playbooks.file_format import MAX_ENTRIES, MAX_ITEM_LENGTH, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.runbook_import.extraction import people
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.decision_rules import parse_row
 from apps.runbook_import.extraction.facts import parse_fact
 from apps.runbook_import.extraction.placeholders import parse_message
 from apps.runbook_import.extraction.steps import join_markdown
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.topics import NEGATION_RE, PROHIBITION_RE, ROLLBACK_RE
 from apps.runbook_import.text.blocks import Block, BlockKind
 from apps.runbook_import.text.measures import parse_due_fields, parse_trigger

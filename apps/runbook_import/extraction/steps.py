@@ -26,14 +26,13 @@ from apps.playbooks.commands import (
 )
 from apps.playbooks.file_format import MAX_NAME_LENGTH
 from apps.playbooks.printing import CHECKBOX_RE
-from apps.runbook_import.extraction.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.extraction.placeholders import BlankConverter
+from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.choices import DESTRUCTIVE, MANUAL_CHOICE, RESTORES
 from apps.runbook_import.outline.instructions import Effect, find_effects
 from apps.runbook_import.outline.roles import Role
 from apps.runbook_import.outline.topics import (
     CONDITIONAL_RE,
-    LEADING_SYMBOLS_RE,
     NEGATION_RE,
     PREPARATION_RE,
     ROLLBACK_RE,
@@ -43,6 +42,7 @@ from apps.runbook_import.outline.topics import (
     remove_inline_markup,
 )
 from apps.runbook_import.text.blocks import ALTERNATIVE_COMMENT_RE, Block, BlockKind
+from apps.runbook_import.text.plain_text import LEADING_SYMBOLS_RE
 
 DEFAULT_NAME = "Follow the instructions"
 MAX_CHUNK_LENGTH = 9_000  # leaves room for escaped braces

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from apps.runbook_import.extraction.categories import BlockCategory
+from apps.runbook_import.outline.categories import BlockCategory
 from apps.runbook_import.outline.roles import Role
 from apps.runbook_import.outline.sections import Section
 

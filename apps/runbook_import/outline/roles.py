@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import StrEnum
 
-from apps.runbook_import.extraction.categories import BlockCategory
+from apps.runbook_import.outline.categories import BlockCategory
 
 
 class Role(StrEnum):

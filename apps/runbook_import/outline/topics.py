@@ -7,6 +7,7 @@ import unicodedata
 from functools import lru_cache
 
 from apps.runbook_import.outline.roles import Role
+from apps.runbook_import.text.plain_text import LEADING_SYMBOLS_RE
 from apps.runbook_import.text.source import MAX_LINES
 
 
@@ -167,9 +168,6 @@ NUMBER_PREFIX_RE = re.compile(
     r"^\(?(?:[0-9]{1,2}(?:[.-][0-9]{1,2})*(?:[.):]+\s+|\s+(?=[^\W\d]))|[a-z][.)]\s+)(?=\S)", re.IGNORECASE
 )
 KEYCAP_RE = re.compile(r"^\s*(?:([0-9])\ufe0f?\u20e3|([\u2460-\u2473]))\s*")
-LEADING_SYMBOLS_RE = re.compile(
-    r"^(?:[\u2190-\u21ff\u2300-\u23ff\u2460-\u27bf\u2b00-\u2bff\U0001f000-\U0001faff][\ufe0f\u20e3]?\s*)+"
-)
 MARKUP_RE = re.compile(
     r"\*\*|__|`|(?<!\w)[*_](?=\S)|(?<=\S)[*_](?!\w)|!?\[([^\]\n]{0,300})\]\([^()\n]{0,2000}\)|\{#[\w-]+\}|\s#+$"
 )

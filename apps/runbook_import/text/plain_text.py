@@ -8,11 +8,13 @@ from functools import wraps
 from typing import NamedTuple, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from apps.runbook_import.outline.topics import LEADING_SYMBOLS_RE
 from apps.runbook_import.text.blocks import Block
 
 Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
+LEADING_SYMBOLS_RE = re.compile(
+    r"^(?:[\u2190-\u21ff\u2300-\u23ff\u2460-\u27bf\u2b00-\u2bff\U0001f000-\U0001faff][\ufe0f\u20e3]?\s*)+"
+)
 LIST_MARKER_RE = re.compile(r"(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?:\[[ xX]\]\s*)?")
 MARKUP_RE = re.compile(  # the groups are kept: code, a link's text, and its URL
     r"`([^`]{1,2000})`|!?\[([^\]]{0,300})\](\([^()]{0,2000}\))|\*\*|(?<!\w)[*_]{1,2}(?=\S)|(?<=\S)[*_]{1,2}(?!\w)"

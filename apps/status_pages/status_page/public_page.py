@@ -20,7 +20,6 @@ from django.utils import timezone
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, filter_visible_to, may
-from apps.approvals.rules import join_names
 from apps.core.exceptions import NotFoundError
 from apps.deployments.models import Environment, non_production_filter
 from apps.incidents.impact import (
@@ -49,6 +48,7 @@ from apps.status_pages.updates.incident_status import WORST_FIRST
 from apps.status_pages.updates.run_status import describe_maintenance_mode, with_plans
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
+from rollback_portal.text import join_names
 
 MAX_PAST_INCIDENTS = 60  # open incidents are never limited
 MAX_INTRO_LENGTH = 1000

@@ -10,7 +10,6 @@ from itertools import groupby
 from uuid import UUID
 
 from apps.accounts.permissions import Visibility, get_scope
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
@@ -27,6 +26,7 @@ from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.presenters import LoadedRun
 from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState
+from rollback_portal.text import join_names
 
 MEMBER_RELATIONS = (
     "approval_request__requester", "environment__service", "environment__live", "environment__freeze_switch",

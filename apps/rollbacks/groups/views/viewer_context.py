@@ -13,7 +13,6 @@ from apps.accounts.permissions import can_see
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import VoteScope, get_vote_scope, is_request_satisfied, needs_no_approvers
-from apps.approvals.rules import join_names
 from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
@@ -33,6 +32,7 @@ from apps.rollbacks.presenters import collect
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
 from apps.web.requests import Request
+from rollback_portal.text import join_names
 
 
 def build_viewer_context(request: Request, progress: GroupProgress, options: PanelOptions) -> dict[str, object]:
