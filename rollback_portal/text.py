@@ -1,4 +1,4 @@
-"""Lists and plurals in messages. The apps, the adapters, the runner and the CLI all use it, so it imports none of them."""
+"""Lists and plurals in messages, for the apps, the adapters, the runner and the CLI."""
 
 from __future__ import annotations
 

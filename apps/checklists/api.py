@@ -64,15 +64,11 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, item: Item) -> Self:
         completion = item.latest_completion
-        return cls(
-            id=item.pk,
-            position=item.position,
-            text=item.text,
-            hint=item.hint,
+        return cls.from_row(
+            item,
             role=item.role or None,
             owner=IncidentParticipant.model_validate(item.owner) if item.owner else None,
             is_owner_deactivated=item.owner is not None and not item.owner.active,
-            due_at=item.due_at,
             state=cast(ItemState, item.state),
             completion=ChecklistCompletion.model_validate(completion) if completion else None,
             html_url=settings.BASE_URL + reverse("checklists:item", args=[item.pk]),

@@ -57,20 +57,8 @@ class CheckRunResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_result(cls, result: CheckResult, unit: str) -> Self:
-        return cls(
-            passed=result.passed,
-            message=result.message,
-            readings=[CheckRunReading(state=state, text=text) for state, text in result.readings],
-            value=result.value,
-            unit=unit,
-            window_seconds=result.window_seconds,
-            samples=result.samples,
-            as_of=result.as_of,
-            requests=result.requests,
-            failures=result.failures,
-            resolution_seconds=result.resolution_seconds,
-            delay_seconds=result.delay_seconds,
-            incomplete_reason=result.incomplete_reason,
+        return cls.from_row(
+            result, readings=[CheckRunReading(state=state, text=text) for state, text in result.readings], unit=unit
         )
 
 

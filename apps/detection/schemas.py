@@ -32,11 +32,9 @@ class MonitorTrigger(ResponseSchema):
     @classmethod
     def from_summary(cls, trigger: TriggerSummary) -> Self:
         reading = trigger.last_reading
-        return cls(
-            key=trigger.key,
-            mode=trigger.mode,
+        return cls.from_row(
+            trigger,
             text=trigger.description,
-            state=trigger.state,
             value=reading.value if reading else None,
             reading=reading.text if reading else "",
             since=reading.since if reading else None,
@@ -95,15 +93,12 @@ class MonitorResponse(ResponseSchema):
     @classmethod
     def from_summary(cls, summary: WatchSummary) -> Self:
         watch = summary.watch
-        return cls(
-            id=watch.pk,
+        return cls.from_row(
+            watch,
             playbook=watch.playbook.slug,
             service=watch.environment.service.slug,
             environment=watch.environment.name,
-            severity=watch.severity,
             proposes_as=watch.person.name,
-            checked_at=watch.checked_at,
-            problem=watch.problem,
             warning=summary.warning,
             is_monitoring=summary.is_monitoring,
             verification_blocker=summary.verification_blocker,
@@ -128,15 +123,12 @@ class AlertRuleResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, rule: AlertRule) -> Self:
-        return cls(
-            id=rule.pk,
+        return cls.from_row(
+            rule,
             connection=rule.connection_id,
             is_connection_removed=bool(rule.connection and rule.connection.removed_at),
-            labels=rule.labels,
             service=rule.environment.service.slug,
             environment=rule.environment.name,
-            severity=rule.severity,
-            externally_visible=rule.externally_visible,
             description=describe_rule(rule),
         )
 
@@ -154,14 +146,11 @@ class UserReportResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, report: UserReport) -> Self:
-        return cls(
-            id=report.pk,
+        return cls.from_row(
+            report,
             service=report.environment.service.slug,
             environment=report.environment.name,
             incident=report.incident_id,
-            text=report.text,
-            critical=report.critical,
-            reported_at=report.reported_at,
         )
 
 
@@ -178,13 +167,7 @@ class DetectionResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, detection: IncidentDetection) -> Self:
-        return cls(
-            incident=detection.incident_id,
-            description=detection.description,
-            severity=detection.severity,
-            raised_at=detection.raised_at,
-            true_positive=detection.confirmed,
-        )
+        return cls.from_row(detection, incident=detection.incident_id, true_positive=detection.confirmed)
 
 
 class AlertLabelMismatch(ResponseSchema):
@@ -223,14 +206,9 @@ class ReceivedAlertResponse(ResponseSchema):
     @classmethod
     def from_summary(cls, summary: AlertSummary) -> ReceivedAlertResponse:
         alert = summary.alert
-        return ReceivedAlertResponse(
-            id=alert.pk,
+        return ReceivedAlertResponse.from_row(
+            alert,
             connection=alert.connection_id,
-            key=alert.key,
-            title=alert.title,
-            labels=alert.labels,
-            url=alert.url,
-            state=alert.state,
             outcome=AlertOutcome(alert.outcome),
             explanation=summary.explanation,
             mismatches=[AlertLabelMismatch(**mismatch) for mismatch in summary.mismatches],
@@ -238,10 +216,6 @@ class ReceivedAlertResponse(ResponseSchema):
             service=alert.environment.service.slug if alert.environment else None,
             environment=alert.environment.name if alert.environment else None,
             incident=summary.incident.pk if summary.incident else None,
-            began_at=alert.began_at,
-            received_at=alert.received_at,
-            last_received_at=alert.last_received_at,
-            ended_at=alert.ended_at,
             html_url=settings.BASE_URL + reverse("detection:alert", args=[alert.pk]),
         )
 
@@ -272,10 +246,8 @@ class RuleTestResponse(ResponseSchema):
 
     @classmethod
     def from_test(cls, test: RuleTest, *, is_saved: bool = True) -> Self:
-        return cls(
+        return cls.from_row(
+            test,
             rule=test.rule.pk if is_saved else None,
-            description=test.description,
-            result=test.result,
-            explanation=test.explanation,
             mismatches=[AlertLabelMismatch(**mismatch) for mismatch in test.mismatches],
         )

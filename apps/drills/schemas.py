@@ -47,18 +47,14 @@ class DrillResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, drill: Drill) -> DrillResponse:
-        return DrillResponse(
-            id=drill.pk,
+        return DrillResponse.from_row(
+            drill,
             playbook=drill.playbook.slug,
-            day=drill.day,
             state=DrillState(drill.state),
             leader=DrillUser.model_validate(drill.leader) if drill.leader else None,
             environment=drill.environment_id,
             incident=drill.incident_id,
-            started_at=drill.started_at,
-            ended_at=drill.ended_at,
             outcome=drill.outcome or None,
-            lessons=drill.lessons,
             schedule=drill.schedule_id,
             skipped=drill.is_skipped,
             html_url=settings.BASE_URL + drill.get_absolute_url(),

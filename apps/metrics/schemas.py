@@ -35,15 +35,13 @@ class MetricValue(ResponseSchema):
 
     @classmethod
     def from_result(cls, result: MetricResult) -> Self:
-        return cls(
+        return cls.from_row(
+            result,
             name=result.metric.name,
             title=result.metric.title,
             unit=result.metric.unit,
             sample_count=result.stats.cases,
-            value=result.value,
-            p90=result.p90,
             target=result.target.value,
-            state=result.state,
         )
 
 
@@ -83,15 +81,11 @@ class ServiceDeliveryMetrics(ResponseSchema):
 
     @classmethod
     def from_row(cls, row: DeliveryMetrics) -> Self:
-        return cls(
+        return cls.from_row(
+            row,
             service=row.service.slug,
-            tracked_days=row.tracked_days,
-            deployments=row.deployments,
             failed_deployments=row.failures,
             recovered_deployments=len(row.recovery_times),
-            deployments_per_week=row.deployments_per_week,
-            change_failure_percent=row.change_failure_percent,
-            recovery_minutes=row.recovery_minutes,
         )
 
 

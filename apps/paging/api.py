@@ -52,21 +52,13 @@ class OnCallPageResponse(rest_api.ResponseSchema):
             OnCallPageRecipient(name=recipient.name, level=recipient.level, delivered=recipient.is_delivered)
             for recipient in status.list_recipients(page)
         ]
-        return cls(
-            id=page.pk,
+        return cls.from_row(
+            page,
             incident=page.incident_id,
             alert=page.alert_id,
-            title=page.title,
-            severity=page.severity,
-            state=page.state,
             level=PageLevel(page.level),
             recipients=recipients,
-            triggered_at=page.triggered_at,
-            escalates_at=page.escalates_at,
-            repeat_count=page.repeat_count,
-            acknowledged_at=page.acknowledged_at,
             acknowledged_by=page.acknowledged_by.name if page.acknowledged_by else None,
-            resolved_at=page.resolved_at,
             stop_reason=StopReason(page.stop_reason) if page.stop_reason else None,
         )
 

@@ -113,18 +113,12 @@ class PostmortemResponse(rest_api.ResponseSchema):
     def from_model(cls, postmortem: Postmortem) -> Self:
         revision = postmortem.latest_revision
         changes = staleness.list_changes(postmortem.incident, revision)
-        return cls(
+        return cls.from_row(
+            revision,
             incident=postmortem.incident_id,
             state=PostmortemState(postmortem.state),
-            number=revision.number,
-            summary=revision.summary,
-            impact=revision.impact,
-            causes=revision.causes,
-            went_well=revision.went_well,
-            went_badly=revision.went_badly,
             timeline_events=revision.event_seqs,
             author=IncidentParticipant.model_validate(revision.author),
-            written_at=revision.written_at,
             reviewed_at=postmortem.reviewed_at,
             published_at=postmortem.published_at,
             markdown=export_markdown(postmortem.incident, revision),

@@ -37,17 +37,8 @@ class EventResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, event: Event) -> Self:
-        return cls(
-            seq=event.seq,
-            kind=event.kind,
-            occurred_at=event.occurred_at,
-            recorded_at=event.recorded_at,
-            actor=event.actor_name,
-            actor_id=event.actor_id,
-            subject=EventSubject(kind=event.subject_kind, id=event.subject_id),
-            text=event.text,
-            details=event.details,
-            visibility=event.visibility,
+        return cls.from_row(
+            event, actor=event.actor_name, subject=EventSubject(kind=event.subject_kind, id=event.subject_id)
         )
 
     @classmethod

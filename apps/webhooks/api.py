@@ -54,16 +54,10 @@ class WebhookEndpointResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, endpoint: WebhookEndpoint) -> Self:
-        return cls(
-            id=endpoint.pk,
-            name=endpoint.name,
+        return cls.from_row(
+            endpoint,
             url=endpoint.masked_url,
-            events=endpoint.events,
-            state=endpoint.state,
             disabled_reason=endpoint.disabled_reason or None,
-            failing_since=endpoint.failing_since,
-            owner_id=endpoint.owner_id,
-            created_at=endpoint.created_at,
             html_url=settings.BASE_URL + endpoint.get_absolute_url(),
         )
 

@@ -72,16 +72,13 @@ class IncidentEventData(EventData):
         severity = incident.severity
         if next_change := later_changes.order_by("seq").first():
             severity = incidents.SeverityChangeDetails.parse(next_change.details).before
-        return cls(
-            id=incident.pk,
-            reference=incident.reference,
-            title=incident.title,
+        return cls.from_row(
+            incident,
             severity=severity,
             service=incident.service.slug,
             environment=incident.environment.name,
             affected_environments=[f"{environment.service.slug}/{environment.name}" for environment in environments],
             is_historical=incident.resolved_at is not None and incident.resolved_at < incident.declared_at,
-            via_assistant=incident.via_assistant,
             merged_into_id=incident.merged_into_id if event.kind == incidents.MERGED.name else None,
             html_url=settings.BASE_URL + incident.get_absolute_url(),
         )
@@ -108,9 +105,7 @@ class PageEventData(EventData):
     @classmethod
     def from_event(cls, event: Event) -> Self:
         page = Page.objects.get(pk=event.subject_id)
-        return cls(
-            id=page.pk, title=page.title, incident_id=page.incident_id, acknowledged_by_id=page.acknowledged_by_id
-        )
+        return cls.from_row(page)
 
 
 class ApprovalEventData(EventData):
@@ -146,19 +141,14 @@ class RollbackEventData(EventData):
     def from_event(cls, event: Event) -> Self:
         runs = Rollback.objects.select_related("service", "environment", "previous", "target", "approval_request")
         run = runs.select_related("plan", "organisation").get(pk=event.subject_id)
-        return cls(
-            id=run.pk,
-            reference=run.reference,
-            title=run.title,
-            kind=run.kind,
+        return cls.from_row(
+            run,
             service=run.service.slug,
             environment=run.environment.name,
             previous_version=run.previous.version if run.previous else None,
             target_version=run.target.version,
             planned_effects=[PlannedEffect.model_validate(effect) for effect in get_planned_effects(run)],
-            incident_id=run.incident_id,
             via_assistant=run.approval_request.via_assistant,
-            group_id=run.group_id,
             html_url=settings.BASE_URL + run.get_absolute_url(),
         )
 

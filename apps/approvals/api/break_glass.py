@@ -60,17 +60,12 @@ class BreakGlassSessionResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, session: BreakGlass) -> Self:
-        return cls(
-            id=session.pk,
+        return cls.from_row(
+            session,
             person=session.person.email,
             environment=session.environment_id,
-            reason=session.reason,
-            opened_at=session.opened_at,
-            ends_at=session.ends_at,
             started=[approval_request.pk for approval_request in session.approval_requests.all()],
-            reviewed_at=session.reviewed_at,
             reviewed_by=session.reviewed_by.email if session.reviewed_by else None,
-            review=session.review,
         )
 
 

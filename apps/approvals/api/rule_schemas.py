@@ -91,27 +91,17 @@ class RuleSerializer:
     def serialize(self, rule: Rule) -> RuleResponse:
         environment = rule.environment
         service = environment.service if environment else rule.service
-        return RuleResponse(
-            id=rule.pk,
-            name=rule.name,
-            reason=rule.reason,
+        return RuleResponse.from_row(
+            rule,
             description=describe_rule(rule, self.names_by_role),
-            active=rule.active,
-            kinds=rule.kinds,
-            severities=rule.severities,
             playbooks=rule.procedures,
-            environment_kinds=rule.environment_kinds,
             service=service.slug if service else None,
             environment=environment.name if environment else None,
-            impacts=rule.impacts,
             all_of=rule.required_approvers.get("all_of", []),
             any_of=rule.required_approvers.get("any_of", []),
             needed=rule.required_approvers.get("needed", 1),  # the number of approvals from `any_of`
-            due_minutes=rule.due_minutes,
-            expires_minutes=rule.expires_minutes,
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in rule.escalation_policy],
             notify_afterwards=rule.acknowledgement_roles,
-            acknowledgement_minutes=rule.acknowledgement_minutes,
             conflicts=self.conflicts_by_rule[rule.pk],
             html_url=settings.BASE_URL + reverse("rules:rules") + f"#rule-{rule.pk}",
         )
@@ -140,12 +130,10 @@ class EligibleApproverCandidate(ResponseSchema):
 
     @classmethod
     def from_candidate(cls, candidate: Candidate) -> Self:
-        return cls(
+        return cls.from_row(
+            candidate,
             person=candidate.person.email,
             name=candidate.person.name,
-            role=candidate.role,
-            phone=candidate.phone,
-            last_seen=candidate.last_seen,
             can_approve=candidate.can_vote,
             reason=candidate.denial_reason,
         )
@@ -215,18 +203,15 @@ class EligibleApproversResponse(ResponseSchema):
         decision = preview.policy_decision
         requirement = decision.required_approvers
         extra_any_of_groups = requirement.get("also", [])
-        return cls(
+        return cls.from_row(
+            decision,
             all_of=requirement["all_of"],
             any_of=requirement["any_of"],
             needed=requirement["needed"],  # the number of approvals from `any_of`
             additional_groups=[EligibleApproverGroup(**group) for group in extra_any_of_groups],
-            due_minutes=decision.due_minutes,
-            expires_minutes=decision.expires_minutes,
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],
             notify_afterwards=list(decision.acknowledgement_roles),
-            acknowledgement_minutes=decision.acknowledgement_minutes,
             permission=decision.required_permission,
-            name=decision.name,
             reason=decision.explanation,
             possible=preview.is_satisfiable,
             matching_rules=[rule.name for rule in decision.considered],

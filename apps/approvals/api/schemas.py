@@ -74,12 +74,7 @@ class ApprovalAcknowledgement(ResponseSchema):
 
     @classmethod
     def from_model(cls, acknowledgement: PendingAcknowledgement) -> Self:
-        return cls(
-            person=acknowledgement.person.email,
-            role=acknowledgement.role,
-            due_at=acknowledgement.due_at,
-            acknowledged_at=acknowledgement.acknowledged_at,
-        )
+        return cls.from_row(acknowledgement, person=acknowledgement.person.email)
 
 
 class ApprovalFact(ResponseSchema):
@@ -127,17 +122,13 @@ class ApprovalStatus(ResponseSchema):
         # A pre-approved request shows the votes that were cast on its pre-approval.
         votes = approval_request.vote_source.votes.select_related("person")
         acknowledgements = approval_request.pending_acknowledgements.select_related("person")
-        return cls(
-            id=approval_request.pk,
+        return cls.from_row(
+            approval_request,
             required=[ApprovalRequiredRole(role=role, needed=count) for role, count in votes_needed.items()],
             given=[ApprovalVote.from_model(vote) for vote in votes],
-            due_at=approval_request.due_at,
-            expires_at=approval_request.expires_at,
             reason=approval_request.rule.get("because", ""),  # why these approvers are required
             break_glass=approval_request.break_glass_id is not None,
             pre_approved=approval_request.pre_approval_id is not None,
-            needs_confirmation=approval_request.needs_confirmation,
-            via_assistant=approval_request.via_assistant,
             involved=[
                 ApprovalInvolvedPerson(person=person.email, name=person.name, involvement=person.involvement)
                 for person in list_involved_people(approval_request)

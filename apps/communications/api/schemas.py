@@ -34,14 +34,10 @@ class NotificationRuleResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, route: Route) -> Self:
-        return cls(
-            id=route.pk,
-            name=route.name,
+        return cls.from_row(
+            route,
             audience=Visibility(route.audience),
             connection=route.connection_id,
-            recipients=route.recipients,
-            timing=route.timing,
-            only_visible=route.only_visible,
             service=route.service.slug if route.service else None,
             client=route.client.name if route.client else None,
             warning=get_route_warning(route),
@@ -74,19 +70,12 @@ class NotificationResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, notification: Notification) -> Self:
-        return cls(
-            id=notification.pk,
+        return cls.from_row(
+            notification,
             connection=notification.transport_label,
             person=notification.person.email if notification.person else None,
             notification_rule=notification.route.name if notification.route else None,
             update=notification.update_id,
-            text=notification.text,
-            state=notification.state,
-            attempts=notification.attempts,
-            last_error=notification.last_error,
-            created_at=notification.created_at,
-            delivered_at=notification.delivered_at,
-            opened_at=notification.opened_at,
         )
 
 
@@ -104,14 +93,7 @@ class ChatAccountResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, account: ChatAccount) -> Self:
-        return cls(
-            id=account.pk,
-            name=account.name,
-            connection_name=account.connection_name,
-            linked_at=account.linked_at,
-            expires_at=account.expires_at,
-            ended_at=account.ended_at,
-        )
+        return cls.from_row(account)
 
 
 class MentionPolicyResponse(ResponseSchema):

@@ -105,26 +105,19 @@ class FreezeResponse(rest_api.ResponseSchema):
         lift_request = freeze.get_open_lift_request(now)
         state = freeze.get_state(now)
         occurrence = freeze.get_occurrence(now)
-        return cls(
-            id=freeze.pk,
+        return cls.from_row(
+            freeze,
             stops=freeze.stops,  # what is frozen: rollbacks or deployments
-            scope=freeze.scope,
             service=service.slug if service else None,
             environment=freeze.environment.name if freeze.environment else None,
-            reason=freeze.reason,
             active=state == FreezeState.ACTIVE,
             state=state,
             starts_at=freeze.schedule.starts_at,
-            ends_at=freeze.ends_at,
             time_zone=freeze.time_zone or None,
             repeat=freeze.repeat or None,
-            repeat_until=freeze.repeat_until,
             occurrence=FreezeOccurrence.model_validate(occurrence) if occurrence else None,
-            lifted_occurrences=freeze.lifted_occurrences,
             created_by=freeze.created_by.name if freeze.created_by else None,
-            created_at=freeze.created_at,
             lifted_by=freeze.lifted_by.name if freeze.lifted_by else None,
-            lifted_at=freeze.lifted_at,
             approval=lift_request.pk if lift_request else None,
             html_url=settings.BASE_URL + reverse("freezes:list"),
         )

@@ -69,11 +69,9 @@ class MonitoringSettings(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, monitoring: Monitoring) -> Self:
-        return cls(
+        return cls.from_row(
+            monitoring,
             paths=list(monitoring.paths),
-            interval_seconds=monitoring.interval_seconds,
-            error_threshold_percent=monitoring.error_threshold_percent,
-            warm_up_seconds=monitoring.warm_up_seconds,
             static=monitoring.is_static,
             continuous=monitoring.is_continuous,
             header_names=list(monitoring.header_names),

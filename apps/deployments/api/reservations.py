@@ -74,14 +74,11 @@ class ReservationResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, reservation: Reservation) -> Self:
         environment = reservation.environment
-        return cls(
-            id=reservation.pk,
+        return cls.from_row(
+            reservation,
             service=environment.service.slug,
             environment=environment.name,
             person=ReservationHolder.model_validate(reservation.person),
-            reason=reservation.reason,
-            since=reservation.since,
-            until=reservation.until,
             html_url=get_service_url(environment.service),
         )
 
@@ -109,13 +106,10 @@ class ReleaseWindowResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, window: ReleaseWindow) -> Self:
         summary = summarise_window(window)
-        return cls(
-            id=window.pk,
+        return cls.from_row(
+            window,
             service=window.environment.service.slug,
             environment=window.environment.name,
-            name=window.name,
-            starts_at=window.starts_at,
-            ends_at=window.ends_at,
             deployments=[ReleaseWindowDeployment.model_validate(deployment) for deployment in summary.deployments],
             flags=summary.flags,
             migrations=summary.migrations,

@@ -155,13 +155,7 @@ class FollowUpResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_follow_up(cls, follow_up: FollowUp) -> Self:
-        return cls(
-            title=follow_up.title,
-            owner=follow_up.owner,
-            due_at=follow_up.due_at,
-            completed_at=follow_up.completed_at,
-            evidence=follow_up.evidence,
-        )
+        return cls.from_row(follow_up)
 
 
 @router.get("/incidents", response=rest_api.Page[VisibleIncidentSummary], summary="List incidents")

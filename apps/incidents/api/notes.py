@@ -39,13 +39,7 @@ class NoteAttachment(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, attachment: Attachment) -> Self:
-        return cls(
-            id=attachment.pk,
-            name=attachment.name,
-            media_type=attachment.media_type,
-            size=attachment.size,
-            sha256=attachment.digest,
-        )
+        return cls.from_row(attachment, sha256=attachment.digest)
 
 
 class NoteResponse(rest_api.ResponseSchema):
@@ -62,14 +56,10 @@ class NoteResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, note: Note) -> Self:
-        return cls(
-            id=note.pk,
+        return cls.from_row(
+            note,
             incident=note.incident_id,
             author=note.author.name,
-            text=note.text,
-            occurred_at=note.occurred_at,
-            created_at=note.created_at,
-            corrections=note.corrections,
             files=[NoteAttachment.from_model(attachment) for attachment in note.attachments.defer("content")],
         )
 

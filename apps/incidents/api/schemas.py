@@ -134,23 +134,14 @@ class PublicIncidentResponse(ResponseSchema):
             for mark in list_component_marks(incident)
         ]
         status_url = settings.BASE_URL + incident.status_url
-        return cls(
-            id=incident.pk,
-            reference=incident.reference,
-            title=incident.title,
-            severity=incident.severity,
+        return cls.from_row(
+            incident,
             state=IncidentState(incident.state),
             service=incident.service.slug,
             environment=incident.environment.name,
             environments=[IncidentEnvironment.from_model(row) for row in scope.list_affected_environments(incident)],
             component_names=[component.name for component in components],
             components=components,
-            started_at=incident.started_at,
-            declared_at=incident.declared_at,
-            resolved_at=incident.resolved_at,
-            closed_at=incident.closed_at,
-            next_update_at=incident.next_update_at,
-            externally_visible=incident.externally_visible,
             html_url=status_url,
             status_url=status_url,
         )

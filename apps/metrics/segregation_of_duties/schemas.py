@@ -50,7 +50,8 @@ class AuditedChangeResponse(ResponseSchema):
     @classmethod
     def from_change(cls, change: Change) -> Self:
         rollback = change.rollback
-        return cls(
+        return cls.from_row(
+            change,
             id=rollback.pk,
             change=rollback.reference,
             incident=rollback.incident_id,
@@ -62,12 +63,8 @@ class AuditedChangeResponse(ResponseSchema):
                 AuditedChangeApproval(name=vote.person.name, role=vote.role, at=vote.cast_at) for vote in change.votes
             ],
             playbook=f"{rollback.revision.playbook.slug} revision {rollback.revision.number}",
-            published_by=change.published_by,
-            rule=change.rule,
-            rule_changed_by=change.rule_changed_by,
             rule_changed_at=change.rule_change.occurred_at if change.rule_change else None,
             plan_hash=rollback.plan_hash,
-            remarks=change.remarks,
             coordinated_rollback=rollback.group.reference if rollback.group else None,
             # A rollback that is part of a coordinated group is approved through the group's plan.
             approved_hash=(rollback.group or rollback).plan_hash,

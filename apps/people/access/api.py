@@ -48,17 +48,7 @@ class TokenResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, token: Token) -> Self:
-        return cls(
-            id=token.pk,
-            name=token.name,
-            prefix=token.prefix,
-            owner=token.person.email if token.person else None,
-            scopes=token.scopes,
-            created_at=token.created_at,
-            expires_at=token.expires_at,
-            last_used_at=token.last_used_at,
-            revoked_at=token.revoked_at,
-        )
+        return cls.from_row(token, owner=token.person.email if token.person else None)
 
 
 class CreatedTokenResponse(TokenResponse):

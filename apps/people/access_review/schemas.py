@@ -83,9 +83,7 @@ class AccessConfirmationResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, review: AccessReview) -> AccessConfirmationResponse:
-        return AccessConfirmationResponse(
-            id=review.pk, quarter=review.quarter, confirmed_at=review.confirmed_at, confirmed_by=review.person.name
-        )
+        return AccessConfirmationResponse.from_row(review, confirmed_by=review.person.name)
 
 
 class AccessConfirmationDetailResponse(AccessConfirmationResponse):

@@ -34,12 +34,8 @@ class PersonResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, person: Person, viewer: Principal) -> PersonResponse:
         show_phone = viewer.pk == person.pk or may_in_any_scope(viewer, SEE_INTERNAL)
-        return PersonResponse(
-            id=person.pk,
-            email=person.email,
-            name=person.name,
-            active=person.active,
-            membership=person.membership,
+        return PersonResponse.from_row(
+            person,
             roles=sorted(role.slug for role in person.roles.all()),
             phone=person.phone if show_phone else None,
             erased=person.erased_at is not None,
@@ -91,11 +87,8 @@ class RoleResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, role: Any, viewer: Principal) -> Self:
         """Serialise a role that was loaded through `annotate_holder_ids`."""
-        return cls(
-            id=role.pk,
-            slug=role.slug,
-            name=role.name,
-            duties=role.duties,
+        return cls.from_row(
+            role,
             permissions=role.permission_codes,
             grants=[RoleGrant.from_model(grant) for grant in role.prefetched_grants if can_see(viewer, grant)],
             people=role.holder_ids,

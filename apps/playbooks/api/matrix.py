@@ -92,22 +92,14 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
     def from_line(cls, line: MatrixLine) -> Self:
         """Serialize a row of the decision matrix. The response's `line` is the rule's line number in its playbook."""
         rule = line.row.rule
-        return cls(
+        return cls.from_row(
+            rule,
             severity=rule.severity or None,
-            issue=rule.issue,
             symptoms=list(rule.wrong),
-            above_percent=rule.above_percent,
-            up_to_percent=rule.up_to_percent,
-            error_rate_above_percent=rule.error_rate_above_percent,
-            error_rate_up_to_percent=rule.error_rate_up_to_percent,
-            fix_above_minutes=rule.fix_above_minutes,
-            no_workaround=rule.no_workaround,
             recommendation=rule.choose,
-            respond_minutes=rule.respond_minutes,
             approvers=line.approvers,
             playbook=line.row.slug,
             services=list(line.row.services),
-            line=rule.line,
             conflicts=[DecisionRuleLocation(playbook=row.slug, line=row.rule.line) for row in line.conflicts],
             html_url=f"{settings.BASE_URL}{reverse('playbooks:matrix')}?at={line.pk}#{line.pk}",
         )

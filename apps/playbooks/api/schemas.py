@@ -108,16 +108,13 @@ class PlaybookSource(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, source: GitSource, latest: Revision | None) -> Self:
         """`latest` is the playbook's latest draft, or else its published revision."""
-        return cls(
+        return cls.from_row(
+            source,
             repository=source.repository or None,
-            path=source.path,
             commit=source.commit or None,
-            url=source.url,
-            has_uncommitted_changes=source.has_uncommitted_changes,
             text_hash=sources.hash_text(source.content),
             revision=source.revision_number,
             pushed_by=source.pushed_by.name,
-            pushed_at=source.pushed_at,
             deleted_at=source.playbook.file_deleted_at,
             edited_in_portal=latest is not None and sources.has_portal_changes(source, latest),
         )
@@ -157,21 +154,12 @@ class PlaybookResponse(rest_api.ResponseSchema):
     @classmethod
     def _build(cls, playbook: Playbook, draft: Revision | None, open_review: OpenReview | None) -> Self:
         source = sources.find_source(playbook)
-        return cls(
-            id=playbook.pk,
-            slug=playbook.slug,
-            name=playbook.name,
-            kind=playbook.kind,
+        return cls.from_row(
+            playbook,
             published_revision=playbook.published.number if playbook.published else None,
             draft_revision=draft.number if draft else None,
             review=PlaybookReview.from_review(open_review) if open_review else None,
-            created_at=playbook.created_at,
-            last_used_at=playbook.last_used_at,
-            last_drilled_at=playbook.last_drilled_at,
-            review_due_at=playbook.review_due_at,
             stale=list(upkeep.list_current_stale_reasons(playbook).values()),
-            retired_at=playbook.retired_at,
-            retirement_reason=playbook.retirement_reason,
             source=PlaybookSource.from_model(source, draft or playbook.published) if source else None,
             html_url=settings.BASE_URL + reverse("playbooks:playbook", args=[playbook.slug]),
         )
@@ -208,23 +196,16 @@ class RevisionResponse(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, revision: Revision) -> Self:
         open_review = find_open_review(revision)
-        return cls(
-            id=revision.pk,
+        return cls.from_row(
+            revision,
             slug=revision.playbook.slug,
-            number=revision.number,
             revision=revision.number,
-            state=revision.state,
             review=PlaybookReview.from_review(open_review) if open_review else None,
-            content=revision.content,
-            content_hash=revision.content_hash,
             definition=writer.to_document(library.get_definition(revision)),
             findings=[PlaybookFinding.model_validate(finding) for finding in lint_revision(revision).findings],
             reasons=revision.reasons,  # the justifications of lint warnings
             edits=revision.edits,  # lets a client detect that the draft has changed
-            comment=revision.comment,
-            created_at=revision.created_at,
             created_by=revision.created_by.name if revision.created_by else None,
-            published_at=revision.published_at,
             published_by=revision.published_by.name if revision.published_by else None,
             html_url=get_revision_url(revision.playbook.slug, revision.number),
         )

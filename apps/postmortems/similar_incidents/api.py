@@ -30,7 +30,7 @@ class SimilarIncidentRollback(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, rollback: Rollback) -> Self:
         html_url = settings.BASE_URL + rollback.get_absolute_url()
-        return cls(id=rollback.pk, reference=rollback.reference, title=rollback.title, html_url=html_url)
+        return cls.from_row(rollback, html_url=html_url)
 
 
 class SimilarIncidentRootCause(rest_api.ResponseSchema):
@@ -63,14 +63,10 @@ class SimilarIncidentItem(rest_api.ResponseSchema):
     @classmethod
     def from_match(cls, match: SimilarIncident) -> Self:
         incident = match.incident
-        return cls(
-            id=incident.pk,
-            reference=incident.reference,
-            title=incident.title,
-            severity=incident.severity,
+        return cls.from_row(
+            incident,
             service=incident.service.slug,
             environment=incident.environment.name,
-            resolved_at=incident.resolved_at,
             rollbacks=[SimilarIncidentRollback.from_model(rollback) for rollback in match.rollbacks],
             resolution_note=match.resolution_note or None,
             root_cause=SimilarIncidentRootCause.from_root_cause(match.root_cause) if match.root_cause else None,

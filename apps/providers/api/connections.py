@@ -114,16 +114,11 @@ class ConnectionResponse(rest_api.ResponseSchema):
         """
         remarks_by_id = collect_remarks(connection.organisation_id) if remarks is None else remarks
         withheld_reason = credentials.get_withheld_reason(connection)  # why its credentials are blocked, if they are
-        return cls(
-            id=connection.pk,
-            name=connection.name,
-            provider=connection.provider,
-            base_url=connection.base_url,
+        return cls.from_row(
+            connection,
             settings={**connection.settings, **_get_aliased_settings(connection)},
             runner=connection.runner_id,
             check=ConnectionCheckResponse.from_model(connection),
-            credentials_expire_on=connection.credentials_expire_on,
-            created_at=connection.created_at,
             html_url=settings.BASE_URL + reverse("providers:connection", args=[connection.pk]),
             hook_url=webhooks.get_webhook_url(connection),
             remarks=remarks_by_id.get(connection.pk, []),

@@ -51,14 +51,11 @@ class ProviderAction(rest_api.ResponseSchema):
 
     @classmethod
     def from_declaration(cls, action: declarations.Action) -> Self:
-        return cls(
-            name=action.name,
-            title=action.title,
+        return cls.from_row(
+            action,
             risk=str(action.risk),
             idempotency=str(action.idempotency_class),
             reversibility=str(action.reversibility),
-            undo=action.undo,
-            interruptible=action.interruptible,
             expected_seconds=action.usual_seconds,
             params=_index_parameters(action.parameters),
         )
@@ -75,13 +72,7 @@ class ProviderCheck(rest_api.ResponseSchema):
 
     @classmethod
     def from_declaration(cls, check: declarations.Check) -> Self:
-        return cls(
-            name=check.name,
-            title=check.title,
-            unit=check.unit,
-            resolution_seconds=check.resolution_seconds,
-            params=_index_parameters(check.list_parameters()),
-        )
+        return cls.from_row(check, params=_index_parameters(check.list_parameters()))
 
 
 class ProviderResponse(rest_api.ResponseSchema):
@@ -101,16 +92,13 @@ class ProviderResponse(rest_api.ResponseSchema):
     @classmethod
     def from_provider(cls, provider: Provider) -> Self:
         documented_settings = [replace(field, name=field.alias or field.name) for field in provider.settings]
-        return cls(
-            slug=provider.slug,
-            name=provider.name,
-            default_base_url=provider.default_base_url,
+        return cls.from_row(
+            provider,
             roles=list(provider.roles),
             settings=[ProviderField.model_validate(field) for field in documented_settings],
             credentials=[ProviderField.model_validate(field) for field in provider.credentials],
             actions=[ProviderAction.from_declaration(action) for action in provider.actions],
             checks=[ProviderCheck.from_declaration(check) for check in provider.checks],
-            support=provider.support,
             receives_webhooks=provider.hook is not None,
         )
 

@@ -79,21 +79,12 @@ class RunnerResponse(rest_api.ResponseSchema):
         """Serialize a runner for the viewer. Its active connections must be prefetched."""
         sees_all = permissions.sees_all_services(viewer)
         targets = [RunnerTarget.model_validate(target) for target in summaries.list_targets(runner)]
-        return cls(
-            id=runner.pk,
-            name=runner.name,
-            state=runner.state,
+        return cls.from_row(
+            runner,
             environments=runner.environments if sees_all else None,
             environment_ids=runner.environment_ids if sees_all else None,
-            hostname=runner.hostname,
-            version=runner.version,
             targets=targets if sees_all else None,
             connections=[RunnerConnection.model_validate(connection) for connection in runner.connections.all()],
-            created_at=runner.created_at,
-            enrolled_at=runner.enrolled_at,
-            enrolment_expires_at=runner.enrolment_expires_at,
-            last_seen_at=runner.last_seen_at,
-            revoked_at=runner.revoked_at,
             html_url=settings.BASE_URL + reverse("providers:runner", args=[runner.pk]),
         )
 
@@ -144,21 +135,13 @@ class RunnerJobResponse(rest_api.ResponseSchema):
             result = RunnerJobResult(
                 status=stored.get("status"), exit_code=stored.get("exit_code"), message=stored.get("message")
             )
-        return cls(
-            id=job.pk,
+        return cls.from_row(
+            job,
             runner=job.runner_id,
             connection=job.connection_id,
-            kind=job.kind,
-            target=job.target,
-            operation=job.operation,
-            state=job.state,
             summary=f"{summary.label}. {summary.detail}".strip(),
             result=result,
             late=job.is_late,
-            created_at=job.created_at,
-            started_at=job.started_at,
-            last_contact_at=job.last_contact_at,
-            finished_at=job.finished_at,
         )
 
 

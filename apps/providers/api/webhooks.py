@@ -42,16 +42,7 @@ class RejectedDeliveryResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, rejection: RejectedDelivery) -> Self:
-        return cls(
-            id=rejection.pk,
-            connection=rejection.connection_id,
-            connection_name=rejection.connection.name,
-            reason=rejection.reason,
-            detail=rejection.detail,
-            count=rejection.count,
-            first_received_at=rejection.first_received_at,
-            last_received_at=rejection.last_received_at,
-        )
+        return cls.from_row(rejection, connection=rejection.connection_id, connection_name=rejection.connection.name)
 
 
 class MappingPreviewRequest(rest_api.Body):
@@ -73,7 +64,11 @@ class MappedAlert(rest_api.ResponseSchema):
     @classmethod
     def from_alert(cls, alert: Alert) -> Self:
         state = "firing" if alert.fires else "resolved"
-        return cls(key=alert.key, title=alert.title, state=state, labels=dict(alert.labels), url=alert.url)
+        return cls.from_row(
+            alert,
+            state=state,
+            labels=dict(alert.labels),
+        )
 
 
 class MappingPreviewResponse(rest_api.ResponseSchema):

@@ -34,14 +34,7 @@ class MatrixRelease(rest_api.ResponseSchema):
     @classmethod
     def from_column(cls, column: MatrixColumn) -> Self:
         release = column.release
-        return cls(
-            id=release.pk,
-            version=release.version,
-            commit=release.commit,
-            image_digest=release.image_digest,
-            first_deployed_at=release.first_deployed_at,
-            verdicts=list(column.verdicts),
-        )
+        return cls.from_row(release, verdicts=list(column.verdicts))
 
 
 class MatrixEntry(rest_api.ResponseSchema):
@@ -82,10 +75,8 @@ class MatrixEnvironment(rest_api.ResponseSchema):
     def from_row(cls, row: MatrixRow) -> Self:
         environment = row.environment
         origin = row.rollback_origin
-        return cls(
-            id=environment.pk,
-            name=environment.name,
-            kind=environment.kind,
+        return cls.from_row(
+            environment,
             is_current=row.live_status.is_current,
             live=LiveRelease.from_model(environment.live, environment) if environment.live else None,
             rolled_back_elsewhere=RolledBackElsewhere.from_origin(origin, environment) if origin else None,

@@ -43,15 +43,13 @@ class RedeploymentResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest, details: Mapping[str, str]) -> Self:
-        return cls(
+        return cls.from_row(
+            approval_request,
             approval=approval_request.pk,
             version=details["version"],
             root_cause=details["root_cause"],
             evidence=details["evidence"],
-            state=approval_request.state,
             requester=approval_request.requester.email,
-            requested_at=approval_request.requested_at,
-            expires_at=approval_request.expires_at,
         )
 
 

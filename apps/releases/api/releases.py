@@ -38,13 +38,8 @@ class ReleaseDeployment(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, deployment: Deployment) -> Self:
-        return cls(
-            id=deployment.pk,
-            environment=deployment.environment.name,
-            reference=deployment.reference,
-            version=deployment.version,
-            deployed_at=deployment.deployed_at,
-            live=deployment.environment.live_id == deployment.pk,
+        return cls.from_row(
+            deployment, environment=deployment.environment.name, live=deployment.environment.live_id == deployment.pk
         )
 
 
@@ -86,13 +81,9 @@ class ReleaseResponse(rest_api.ResponseSchema):
         """Serialize a release with the verdicts against it, such as "rolled back" or "known bad"."""
         # A redacted verdict arose in an environment hidden from the viewer, so show it only if it applies everywhere.
         visible_verdicts = [verdict for verdict in verdicts if verdict.is_service_wide or not verdict.is_redacted]
-        return cls(
-            id=release.pk,
+        return cls.from_row(
+            release,
             service=service.slug,
-            version=release.version,
-            commit=release.commit,
-            image_digest=release.image_digest,
-            first_deployed_at=release.first_deployed_at,
             verdicts=[ReleaseVerdict.from_verdict(verdict, release) for verdict in visible_verdicts],
             deployments=[ReleaseDeployment.from_model(deployment) for deployment in release.deployments.all()],
             html_url=get_service_url(service),

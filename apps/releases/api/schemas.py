@@ -47,17 +47,13 @@ class LiveRelease(rest_api.ResponseSchema):
     @classmethod
     def from_model(cls, live: Deployment, environment: Environment) -> Self:
         status = get_live_status(environment)
-        return cls(
+        return cls.from_row(
+            status,
             id=live.pk,
             reference=live.reference,
             version=live.version,
             since=environment.live_since,
-            source=status.source,
-            seen_at=status.seen_at,
-            is_current=status.is_current,
-            percent=status.percent,
             warnings=list(status.warnings),
-            problem=status.problem,
         )
 
 
@@ -152,19 +148,12 @@ class EnvironmentResponse(rest_api.ResponseSchema):
 
         connection_ids = {link["role"]: link["connection"] for link in environment.connected}
         frozen_connection_ids = set(connection_ids.values()) & set(environment.freeze_switch.frozen_connections)
-        return cls(
-            id=environment.pk,
+        return cls.from_row(
+            environment,
             service=service.slug,
-            name=environment.name,
-            former_names=environment.former_names,
-            archived_at=environment.archived_at,
-            kind=environment.kind,
-            public_url=environment.public_url,
             version_endpoint=environment.serving if show_internal else {},
             monitoring=MonitoringSettings.from_model(environment.monitoring) if show_internal else None,
-            verification_minutes=environment.verification_minutes,
             requires_verification_in=environment.source_name if show_prerequisite else None,
-            requires_rollback_readiness=environment.requires_rollback_readiness,
             connections=connection_ids if show_internal else {},
             live=LiveRelease.from_model(live, environment) if live else None,
             pinned=provider_pin,
@@ -228,22 +217,14 @@ class ServiceResponse(rest_api.ResponseSchema):
         Dependencies are internal, so they are listed only if the viewer may see the service's releases.
         """
         dependencies = service.known_dependencies if release_visibility.includes(get_scope(service)) else []
-        return cls(
-            id=service.pk,
-            slug=service.slug,
-            former_slugs=service.former_slugs,
-            name=service.name,
-            description=service.description,
-            rto_minutes=service.rto_minutes,
-            audience=service.audience,
+        return cls.from_row(
+            service,
             components=[component.name for component in service.known_components],
             dependencies=[ServiceDependency.from_model(dependency) for dependency in dependencies],
             environments=[
                 EnvironmentResponse.from_model(environment, service, release_visibility)
                 for environment in service.known_environments
             ],
-            created_at=service.created_at,
-            archived_at=service.archived_at,
             html_url=get_service_url(service),
         )
 
@@ -340,20 +321,11 @@ class DeploymentResponse(rest_api.ResponseSchema):
         blocked_reason = "" if deployment.served_at else deployment.environment.hold_reason
         if blocked_reason:  # every version of `verify` prints the verification's reason
             verification.reason = f"{verification.reason} {blocked_reason}"
-        return cls(
-            id=deployment.pk,
+        return cls.from_row(
+            deployment,
             service=deployment.service.slug,
             environment=deployment.environment.name,
-            reference=deployment.reference,
-            aliases=deployment.aliases,
-            confirmed=deployment.confirmed,
-            version=deployment.version,
-            commit=deployment.commit,
-            image_digest=deployment.image_digest,
             release=deployment.release_id,
-            author=deployment.author,
-            summary=deployment.summary,
-            deployed_at=deployment.deployed_at,
             good=deployment.good,  # True is known good, False is known bad, None is unmarked
             verification=verification,
             target_status=DeploymentTargetStatus(
@@ -361,15 +333,9 @@ class DeploymentResponse(rest_api.ResponseSchema):
                 eligible=eligibility.is_eligible,
                 reason=eligibility.describe(get_internal_visibility(viewer)),
             ),
-            preview_reviewed=deployment.preview_reviewed,
-            flags=deployment.flags,
-            migrations=deployment.migrations,
             migrations_reported=deployment.has_migration_report,
-            env_changes=deployment.env_changes,
             configuration_change=deployment.is_configuration_change,
-            changed_variables=deployment.changed_variables,
             variables=reported_variables,
-            losses=deployment.losses,
             playbook=deployment.playbook or None,
             live=deployment.environment.live_id == deployment.pk,
             blocked_reason=blocked_reason,

@@ -59,15 +59,8 @@ class SchemaExemptionResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, exemption: SchemaExemption) -> Self:
-        return cls(
-            id=exemption.pk,
-            kind=exemption.kind,
-            object=exemption.object_key,
-            target=exemption.deployment_id,
-            statement=exemption.statement,
-            reason=exemption.reason,
-            created_by=exemption.created_by.name,
-            created_at=exemption.created_at,
+        return cls.from_row(
+            exemption, object=exemption.object_key, target=exemption.deployment_id, created_by=exemption.created_by.name
         )
 
 

@@ -65,15 +65,10 @@ class DocumentQuestion(rest_api.ResponseSchema):
 
     @classmethod
     def from_question(cls, question: ImportQuestion) -> Self:
-        return cls(
-            id=question.id,
-            kind=question.kind,
-            line=question.line,
+        return cls.from_row(
+            question,
             lines=list(question.lines),
-            text=question.text,
             options=[DocumentQuestionOption(value=value, label=label) for value, label in question.options.items()],
-            default=question.default,
-            answer=question.answer,
             draft_keys=list(question.draft_keys),
         )
 
@@ -174,9 +169,8 @@ class DocumentResponse(rest_api.ResponseSchema):
         questions = lifecycle.list_questions(document, outline, viewer) if outline else []
         stored_drafts = document_drafts.list_stored_drafts(document, outline)
         discarded_drafts = outline.discarded_drafts if outline else []
-        return cls(
-            id=document.pk,
-            name=document.name,
+        return cls.from_row(
+            document,
             outline=[DocumentSection.from_section(section) for section in sections],
             questions=[DocumentQuestion.from_question(question) for question in questions],
             drafts=[DocumentDraft.from_stored_draft(stored) for stored in stored_drafts],
@@ -184,7 +178,6 @@ class DocumentResponse(rest_api.ResponseSchema):
             lines=document.import_report["lines"],
             left_out=document.import_report["left_out"],
             counts=lifecycle.count_line_outcomes(document),
-            created_at=document.created_at,
             html_url=settings.BASE_URL + reverse("runbook_import:document", args=[document.pk]),
         )
 

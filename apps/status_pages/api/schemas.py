@@ -37,18 +37,13 @@ class StatusUpdateResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, update: Update) -> Self:
-        return cls(
-            id=update.pk,
+        return cls.from_row(
+            update,
             incident=update.incident_id,
             audience=Visibility(update.audience),
-            phase=update.phase,
             subject=update.subject or None,
-            text=update.text,
             channel=update.channel or None,
             author=update.author_name,
-            created_at=update.created_at,
-            next_update_at=update.next_update_at,
-            corrected_at=update.corrected_at,
             html_url=settings.BASE_URL + update.incident.status_url,
         )
 
@@ -73,17 +68,13 @@ class PendingUpdateResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, update: PendingUpdate) -> Self:
-        return cls(
-            id=update.pk,
+        return cls.from_row(
+            update,
             incident=update.incident_id,
             audience=Visibility(update.audience),
-            phase=update.phase,
             subject=update.subject or None,
-            text=update.text,
             author=update.author.name,
-            next_update_minutes=update.next_update_minutes,
             corrects=update.corrects_id,
-            created_at=update.created_at,
             approval=update.approval_request_id,
             state=update.approval_request.state,
             expires_at=update.approval_request.expires_at,
@@ -125,15 +116,11 @@ class SubscriberResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, subscription: Subscription) -> Self:
-        return cls(
-            id=subscription.pk,
+        return cls.from_row(
+            subscription,
             address=subscription.email,
             incident=subscription.incident_id,
             components=[selection.component.name for selection in subscription.components.all()],
-            state=subscription.state,
-            requested_at=subscription.requested_at,
-            confirmed_at=subscription.confirmed_at,
-            pause_reason=subscription.pause_reason,
         )
 
 
@@ -151,14 +138,11 @@ class ShareLinkResponse(ResponseSchema):
     @classmethod
     def from_model(cls, link: Link) -> Self:
         is_expired_or_revoked = link.over
-        return cls(
-            id=link.pk,
+        return cls.from_row(
+            link,
             incident=link.incident_id,
             audience=Visibility(link.audience),
             url=None if is_expired_or_revoked else shared_links.get_url(link),
-            created_at=link.created_at,
-            expires_at=link.expires_at,
-            revoked_at=link.revoked_at,
         )
 
 
@@ -210,17 +194,12 @@ class MaintenanceResponse(ResponseSchema):
     @classmethod
     def from_model(cls, maintenance: Maintenance) -> Self:
         page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
-        return cls(
-            id=maintenance.pk,
-            title=maintenance.title,
-            text=maintenance.text,
+        return cls.from_row(
+            maintenance,
             state=maintenance.stage(timezone.now()),
-            starts_at=maintenance.starts_at,
-            ends_at=maintenance.ends_at,
             components=[affected.component.name for affected in maintenance.components.all()],
             window=maintenance.window_id,
             warning=get_maintenance_warning(maintenance),
-            cancelled_at=maintenance.cancelled_at,
             html_url=f"{page_url}#maintenance-{maintenance.pk}",
         )
 

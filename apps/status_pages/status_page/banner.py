@@ -74,12 +74,8 @@ class BannerMaintenance(ResponseSchema):
 
     @classmethod
     def from_model(cls, maintenance: Maintenance, page_url: str) -> Self:
-        return cls(
-            id=maintenance.pk,
-            title=maintenance.title,
-            text=maintenance.text,
-            starts_at=maintenance.starts_at,
-            ends_at=maintenance.ends_at,
+        return cls.from_row(
+            maintenance,
             components=[affected.component.name for affected in maintenance.components.all()],
             url=f"{page_url}#maintenance-{maintenance.pk}",
         )

@@ -38,15 +38,13 @@ class SearchItem(rest_api.ResponseSchema):
 
     @classmethod
     def from_result(cls, result: SearchResult) -> Self:
-        return cls(
+        return cls.from_row(
+            result,
             id=result.id or None,
             reference=result.reference or None,
-            title=result.title,
-            detail=result.detail,
             excerpt=result.excerpt or None,
             severity=result.severity or None,
             state=result.state or None,
-            timestamp=result.timestamp,
             html_url=settings.BASE_URL + result.url,
         )
 

@@ -81,13 +81,11 @@ class DryRunResponse(ResponseSchema):
 
     @classmethod
     def from_dry_run(cls, dry_run: DryRun) -> Self:
-        return cls(
-            error=dry_run.error,
+        return cls.from_row(
+            dry_run,
             previous=dry_run.previous.version if dry_run.previous else None,
             target=dry_run.target.version if dry_run.target else None,
-            plan=dry_run.plan,
             planned_effects=[PlannedEffect.model_validate(effect) for effect in dry_run.effects],
-            approvers=dry_run.approvers,
             expected_seconds=dry_run.estimated_duration.total_seconds(),
             findings=[PlanFinding.model_validate(finding) for finding in dry_run.findings],
             issues=[DryRunIssue.model_validate(issue) for issue in dry_run.issues],

@@ -161,20 +161,7 @@ class RollbackGroupSummaryResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, group: RollbackGroup) -> Self:
-        return cls(
-            id=group.pk,
-            reference=group.reference,
-            title=group.title,
-            state=group.state,
-            reason=group.reason,
-            plan_hash=group.plan_hash,
-            incident=group.incident_id,
-            current_stage=group.current_stage,
-            proposed_at=group.proposed_at,
-            approved_at=group.approved_at,
-            finished_at=group.finished_at,
-            html_url=settings.BASE_URL + group.get_absolute_url(),
-        )
+        return cls.from_row(group, incident=group.incident_id, html_url=settings.BASE_URL + group.get_absolute_url())
 
 
 class RollbackGroupResponse(RollbackGroupSummaryResponse):

@@ -138,19 +138,13 @@ class RollbackFailureSummary(ResponseSchema):
             effect.value: [change.position for change in summary.changes if change.effect == effect]
             for effect in Outcome
         }
-        return cls(
-            kind=summary.kind,
+        return cls.from_row(
+            summary,
             position=summary.step.position,
-            headline=summary.headline,
-            error=summary.error,
-            advice=summary.advice,
-            cause=summary.cause,
-            attempt_count=summary.attempt_count,
             attempts=[FailureAttemptGroup.from_group(group) for group in summary.attempt_groups],
             effects=positions_by_effect,
             not_run=list(summary.not_run),
             live_version=summary.live_version or None,
-            lines=summary.lines,
             connection_url=settings.BASE_URL + summary.connection_url if summary.connection_url else None,
             html_url=settings.BASE_URL + summary.step_url,
             options=[FailureOption.model_validate(option) for option in options],

@@ -183,10 +183,8 @@ class RollbackCodeChanges(ResponseSchema):
             return None
         result = code_changes.result or {}
         service_url = settings.BASE_URL + reverse("releases:service", args=[rollback.service.slug])
-        return cls(
-            status=code_changes.status,
-            summary=code_changes.summary,
-            will_retry=code_changes.will_retry,
+        return cls.from_row(
+            code_changes,
             compare_url=code_changes.url or None,
             removed=result.get("removed"),
             added=result.get("added"),

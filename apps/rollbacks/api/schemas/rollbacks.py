@@ -74,7 +74,10 @@ class RollbackMembership(ResponseSchema):
         group = rollback.group
         if group is None:
             return None
-        return cls(id=group.pk, reference=group.reference, stage=rollback.group_stage, plan_hash=group.plan_hash)
+        return cls.from_row(
+            group,
+            stage=rollback.group_stage,
+        )
 
 
 class RollbackAhead(ResponseSchema):
@@ -105,7 +108,7 @@ class RollbackUnavailableRunner(ResponseSchema):
     @classmethod
     def from_runner(cls, unavailable: UnavailableRunner) -> Self:
         runner = unavailable.runner
-        return cls(id=runner.pk, name=runner.name, state=runner.state, positions=list(unavailable.positions))
+        return cls.from_row(runner, positions=list(unavailable.positions))
 
 
 class RollbackTimings(ResponseSchema):
@@ -136,12 +139,9 @@ class RollbackBase(AliasedSchema):
 
     @staticmethod
     def from_run(rollback: Rollback) -> RollbackBase:
-        return RollbackBase(
-            id=rollback.pk,
-            reference=rollback.reference,
-            kind=rollback.kind,
+        return RollbackBase.from_row(
+            rollback,
             state=RollbackState(rollback.state),
-            plan_hash=rollback.plan_hash,
             group=RollbackMembership.find_for(rollback),
             incident=rollback.incident_id,
             service=rollback.service.slug,

@@ -87,19 +87,10 @@ class RollbackStep(ResponseSchema):
     @classmethod
     def from_model(cls, step: Step, jobs: StepJobs | None) -> Self:
         row_counts = serialize_counts(step.baseline) if step.kind == "check" else []
-        return cls(
-            position=step.position,
-            name=step.name,
-            kind=step.kind,
-            provider=step.provider,
-            action=step.action,
+        return cls.from_row(
+            step,
             state=StepState(step.state),
-            message=step.message,
-            cause=step.cause,
             support=get_support_url(step),
-            started_at=step.started_at,
-            finished_at=step.finished_at,
-            indicators=step.indicators,
             counts=cast(list[StepRowCount], row_counts),
             approval_state=step.agreement,
             approval=step.approval_request_id,
