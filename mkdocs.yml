@@ -10,6 +10,7 @@ hooks:
 watch:
   - CHANGELOG.md
   - CONTRIBUTING.md
+  - SECURITY.md
   - STYLE.md
   - rollback_portal/adapters
 exclude_docs: |
@@ -58,74 +59,106 @@ markdown_extensions:
 
 nav:
   - Home: index.md
-  - Tutorial: start/tutorial.md
-  - Concepts: start/concepts.md
-  - How-to guides:
-      - Installation:
-          - administer/install.md
-          - start/demo.md
-          - administer/docker-compose.md
-          - administer/kubernetes.md
-          - administer/reverse-proxy.md
-          - administer/multiple-machines.md
-      - Your own servers:
-          - start/own-server.md
-          - configure/runners.md
-      - Setup:
-          - configure/connect-a-provider.md
-          - configure/event-webhooks.md
-          - administer/single-sign-on.md
-          - administer/scim.md
-          - administer/manage-users.md
-          - configure/notifications.md
-          - configure/paging.md
-          - administer/import-data.md
+  - Start:
+      - start/demo.md
+      - start/tutorial.md
+      - start/own-server.md
+      - start/concepts.md
+  - Respond:
+      - respond/declare-an-incident.md
+      - respond/roll-back.md
+      - respond/approve.md
+      - respond/break-glass.md
+      - respond/stopped-rollback.md
+      - respond/freeze.md
+      - respond/deploy-the-fix.md
+      - respond/other-fixes.md
+      - respond/coordinated-rollback.md
+      - respond/roll-back-a-migration.md
+      - respond/portal-outage.md
+      - respond/correct-an-incident.md
+      - respond/post-mortems.md
+  - Configure:
+      - Services:
           - configure/services.md
-          - configure/deploy-gate.md
-          - configure/schedule-freezes.md
-          - configure/version-endpoint.md
+          - configure/connect-a-provider.md
+          - configure/runners.md
+          - configure/approval-rules.md
+      - Releases:
           - configure/synthetic-checks.md
           - configure/verify-releases.md
+          - configure/deploy-gate.md
+          - configure/schedule-freezes.md
           - configure/readiness.md
-          - configure/status-page.md
+          - configure/unattended-drills.md
       - Playbooks:
           - configure/write-a-playbook.md
           - configure/import-a-runbook.md
           - configure/playbooks-in-git.md
           - configure/automatic-rollbacks.md
-          - configure/unattended-drills.md
-      - Incidents:
-          - configure/review-alerts.md
+      - Alerts and messages:
+          - configure/alerts.md
+          - configure/paging.md
+          - configure/notifications.md
+          - configure/status-page.md
+          - configure/event-webhooks.md
           - configure/connect-an-assistant.md
-          - respond/affected-environments.md
-          - respond/roll-back-a-migration.md
-          - respond/roll-back.md
-          - respond/other-fixes.md
-          - respond/coordinated-rollback.md
-          - respond/deploy-the-fix.md
-          - respond/stopped-rollback.md
-          - respond/portal-outage.md
-          - respond/correct-an-incident.md
-          - respond/post-mortems.md
-      - Operating the portal:
+  - Administer:
+      - Install:
+          - administer/sizing.md
+          - administer/install.md
+          - administer/reverse-proxy.md
+          - administer/docker-compose.md
+          - administer/kubernetes.md
+          - administer/multiple-machines.md
+      - Operate:
+          - administer/troubleshooting.md
           - administer/monitoring.md
           - administer/backup-and-restore.md
           - administer/upgrade.md
           - administer/rotate-keys.md
           - administer/verify-the-audit-log.md
-          - administer/erase-a-user.md
-  - Providers: []  # filled by docs/site_hooks.py
+      - Users:
+          - administer/manage-users.md
+          - administer/account-recovery.md
+          - administer/single-sign-on.md
+          - administer/scim.md
+          - administer/import-data.md
+  - Behaviour:
+      - Incidents and rollbacks:
+          - behaviour/incidents.md
+          - behaviour/rollbacks.md
+          - behaviour/approval-rules.md
+          - behaviour/effects.md
+          - behaviour/playbooks.md
+          - behaviour/metrics.md
+          - behaviour/search.md
+      - Releases:
+          - behaviour/services.md
+          - behaviour/releases.md
+          - behaviour/health.md
+          - behaviour/readiness.md
+          - behaviour/deploy-gate.md
+          - behaviour/schema-changes.md
+      - Integrations:
+          - behaviour/connections.md
+          - behaviour/runners.md
+          - behaviour/alert-handling.md
+          - behaviour/notifications.md
+          - behaviour/status-page.md
+      - Administration:
+          - behaviour/installation.md
+          - behaviour/users.md
+          - behaviour/imports.md
+          - behaviour/audit-log.md
   - Reference:
-      - reference/features.md
       - Playbooks:
           - reference/playbooks.md
           - reference/playbook-steps.md
-          - behaviour/effects.md
           - reference/playbook-triggers.md
           - reference/playbook-linter.md
           - reference/playbook-example.md
           - reference/recognised-commands.md
-      - behaviour/approval-rules.md
       - API:
           - reference/api.md
           - reference/api-example.md
@@ -133,40 +166,44 @@ nav:
           - reference/api-playbooks.md
           - reference/webhooks.md
           - reference/event-webhooks.md
-      - reference/cli.md
-      - reference/commands.md
-      - reference/settings.md
-      - behaviour/release-matrix.md
-      - behaviour/metrics.md
-      - behaviour/alert-handling.md
-      - reference/events.md
-      - behaviour/releases.md
-      - behaviour/readiness.md
-      - behaviour/health.md
-      - behaviour/incidents.md
-      - behaviour/rollback-targets.md
-      - behaviour/schema-changes.md
-      - behaviour/code-changes.md
-      - behaviour/audit-log.md
-      - reference/security.md
-      - reference/benchmarks.md
+          - reference/events.md
+          - reference/mcp.md
+      - Commands and settings:
+          - reference/cli.md
+          - reference/commands.md
+          - reference/settings.md
+          - reference/prometheus-metrics.md
+      - The product:
+          - reference/providers.md
+          - reference/glossary.md
+          - reference/security.md
+          - security.md
+          - reference/benchmarks.md
       - Compatibility:
           - changelog.md
           - reference/deprecations.md
           - reference/deprecated-api.md
           - reference/deprecated-urls.md
           - reference/stored-names.md
-      - reference/glossary.md
-  - Architecture:
-      - architecture/index.md
-      - architecture/run-lifecycle.md
-      - architecture/invariants.md
-      - architecture/search.md
-      - architecture/performance.md
-      - architecture/runner-protocol.md
-      - architecture/frontend.md
-      - architecture/fault-campaign.md
-      - architecture/writing-a-provider.md
+  - Providers: []  # filled by docs/site_hooks.py
+  - Contribute:
+      - Overview:
+          - contributing.md
+          - style.md
+          - architecture/index.md
+          - architecture/mechanisms.md
+          - architecture/testing.md
+      - The engine:
+          - architecture/run-lifecycle.md
+          - architecture/invariants.md
+          - architecture/fault-campaign.md
+          - architecture/performance.md
+      - Other parts:
+          - architecture/frontend.md
+          - architecture/search.md
+          - architecture/runner-protocol.md
+          - architecture/security-controls.md
+          - architecture/writing-a-provider.md
       - Decision records:
           - architecture/decisions/0001-postgres-as-source-of-truth.md
           - architecture/decisions/0002-approver-slots.md
@@ -176,8 +213,5 @@ nav:
           - architecture/decisions/0006-htmx-and-server-rendered-pages.md
           - architecture/decisions/0007-embedded-servers.md
           - architecture/decisions/0008-coordination-above-runs.md
-          - architecture/decisions/0009-authorise-from-a-baseline.md
           - architecture/decisions/0009-outbound-runners.md
-  - Contributing:
-      - contributing.md
-      - style.md
+          - architecture/decisions/0010-authorise-from-a-baseline.md

@@ -23,7 +23,7 @@ def find_provider_pages() -> dict[str, str]:
 
 
 PROVIDER_PAGES = find_provider_pages()
-ROOT_PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "STYLE.md")
+ROOT_PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "STYLE.md")
 SITE_PATHS = {name: name.lower() for name in ROOT_PAGES} | PROVIDER_PAGES
 SOURCE_PATHS = {site_path: source_path for source_path, site_path in SITE_PATHS.items()}
 

@@ -1,4 +1,4 @@
-"""Tests are easy to find, and share code through support modules."""
+"""Models and tests are easy to find, and tests share code through support modules."""
 
 import re
 from collections import Counter
@@ -19,3 +19,9 @@ def test_no_helper_is_imported_from_a_test_module():
     paths = list((ROOT / "tests").rglob("*.py"))
     assert paths
     assert [path for path in paths if TEST_MODULE_IMPORT_RE.search(path.read_text())] == []
+
+
+def test_models_are_in_a_models_module_or_package():
+    paths = [path for path in (ROOT / "apps").rglob("*models.py") if "migrations" not in path.parts]
+    assert paths
+    assert [path for path in paths if path.name != "models.py" or path.parent.parent.name != "apps"] == []

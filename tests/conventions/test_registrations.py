@@ -113,7 +113,7 @@ def test_decorated_functions_are_discovered() -> None:
 
 
 def test_index_lists_every_hook_with_its_module() -> None:
-    rows = parse_table_rows(get_section(read_document("architecture/index.md"), "Registration hooks"))
+    rows = parse_table_rows(get_section(read_document("architecture/mechanisms.md"), "Registration hooks"))
     documented = [(name, find_code_spans(cells[1])[0]) for cells in rows for name in find_code_spans(cells[0])]
     assert sorted(documented) == sorted(find_hooks())
 

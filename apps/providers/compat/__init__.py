@@ -3,6 +3,8 @@
 The old modules, such as `apps.providers.base`, no longer exist as files. An import hook builds each one on demand from
 the tables in `aliases`. The project's own code must not use the old names. Members that were renamed later are in
 `rollback_portal.sdk.compat`.
+
+The same hook serves the built-in adapters and the simulators at the paths that they had until version 0.6.0.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from operator import attrgetter
 from pkgutil import resolve_name
 from types import ModuleType
@@ -22,6 +25,26 @@ from typing import Any
 from apps.providers.compat.aliases import CAPABILITY_METHODS, KEYWORDS, MEMBERS, MODULES, NAMES
 
 LEGACY_PACKAGES = ("apps.providers.kinds", "apps.providers.places")
+MOVED_PACKAGES = {
+    "apps.providers.adapters": "rollback_portal.adapters",
+    "apps.providers.simulation": "rollback_portal.simulators",
+}
+
+
+class MovedModuleImporter(MetaPathFinder, Loader):
+    """Serves a module of a moved package as the same object under its old name."""
+
+    def find_spec(
+        self, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        for old_package, new_package in MOVED_PACKAGES.items():
+            if f"{fullname}.".startswith(f"{old_package}."):
+                new_name = new_package + fullname.removeprefix(old_package)
+                return ModuleSpec(fullname, self, loader_state=new_name) if find_spec(new_name) else None
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = import_module(getattr(module.__spec__, "loader_state", ""))
 
 
 class LegacyModuleImporter(MetaPathFinder, Loader):
@@ -54,6 +77,7 @@ class LegacyModuleImporter(MetaPathFinder, Loader):
 def install() -> None:
     """Make the legacy modules importable. Nothing else changes until a plugin imports one of them."""
     sys.meta_path.append(LegacyModuleImporter())
+    sys.meta_path.insert(0, MovedModuleImporter())  # or the path finder would load a second copy of each submodule
 
 
 @functools.cache

@@ -1,0 +1,1 @@
+../../../../rollback_portal/adapters/kubernetes/role-for-helm.yaml
