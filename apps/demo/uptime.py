@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from apps.accounts.models import Organisation
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page.components import HISTORY_DAYS
 

@@ -9,8 +9,7 @@ from django.conf import settings
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill

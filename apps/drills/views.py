@@ -15,10 +15,9 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import filter_visible_to, may_in_any_scope
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.forms import ReasonForm, add_form_error, clean_or_raise
 from apps.core.list_pages import search_list

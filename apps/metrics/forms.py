@@ -9,9 +9,8 @@ from datetime import timedelta
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.accounts.permissions import get_internal_visibility
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Severity

@@ -11,9 +11,8 @@ from zoneinfo import ZoneInfo
 
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.accounts.permissions import Visibility
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 
 MIN_DATE, MAX_DATE = date(2000, 1, 1), date(2100, 1, 1)

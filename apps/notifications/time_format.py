@@ -6,8 +6,7 @@ from datetime import datetime
 
 from django.utils import timezone
 
-from apps.accounts.models import Organisation
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Organisation, get_organisation_time_zone
 
 
 def format_local_time(organisation: Organisation, timestamp: datetime) -> str:

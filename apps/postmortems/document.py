@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 from django.utils import timezone
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.incidents.models import Incident
 from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems.follow_ups import format_tasks

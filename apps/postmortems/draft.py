@@ -6,7 +6,7 @@ from datetime import tzinfo
 
 from django.utils import timezone
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import Deployment
 from apps.incidents.causes import describe_changes, get_causes
 from apps.incidents.duplicates import build_incident_filter

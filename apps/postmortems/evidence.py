@@ -8,7 +8,7 @@ from datetime import datetime, time, timedelta
 from django.http import HttpResponse
 from django.utils import timezone
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.checklists.models import ItemCompletion
 from apps.core.clock import format_timestamp
 from apps.incidents.api import IncidentSummaryResponse

@@ -9,8 +9,7 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.core.editing.forms import ConflictRow, EditConflictError
 from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError

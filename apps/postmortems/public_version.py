@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.incidents import events as incident_events
 from apps.incidents.models import Client, Incident
 from apps.postmortems.history import IncidentHistory

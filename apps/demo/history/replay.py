@@ -15,8 +15,7 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.demo.history import alerts, data, services
 from apps.demo.history.clock import backdated
 from apps.demo.history.rollbacks import PLAYBOOK, replay_group, replay_rollback

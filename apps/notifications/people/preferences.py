@@ -9,8 +9,7 @@ from zoneinfo import ZoneInfo
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.core.time_zones import get_zone_names
 from apps.notifications.models import PersonalChannel

@@ -10,10 +10,9 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.events import ACCESS_REVIEWED
-from apps.accounts.models import AccessReview, Organisation, Person
+from apps.accounts.models import AccessReview, Organisation, Person, get_organisation_time_zone
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError
 from apps.people.access_review import listing
 from apps.people.access_review.schemas import AccessReviewPerson

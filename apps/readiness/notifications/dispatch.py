@@ -16,9 +16,8 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Coalesce, Now
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.accounts.permissions import get_scope
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.clock import database_now, is_recent
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock

@@ -11,10 +11,9 @@ from uuid import UUID
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
 from apps.accounts.permissions import Principal, may_in_any_scope
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import starts_with_date
 from apps.core.parsing.name_lists import parse_identifiers

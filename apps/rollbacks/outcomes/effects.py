@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from django.db.models import Prefetch, Q, prefetch_related_objects
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment
 from apps.playbooks.definition import EffectKind, Operation
 from apps.releases.identity import ReleaseIdentity

@@ -10,8 +10,7 @@ from uuid import UUID
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.approvals.rules import (
     Assessment,
     PolicyDecision,

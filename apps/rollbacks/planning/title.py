@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.effect_types import WORDING

@@ -14,8 +14,7 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.urls import reverse
 
-from apps.accounts.models import Person
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import request_approval, translate_vote_errors, void_request

@@ -7,7 +7,7 @@ from datetime import date, datetime, time
 from django.db.models import OuterRef, Subquery, Sum
 from django.db.models.functions import TruncDate
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each

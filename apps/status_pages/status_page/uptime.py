@@ -17,7 +17,7 @@ from uuid import UUID
 from django.contrib.postgres.aggregates import ArrayAgg
 from django.db.models import Exists, F, OuterRef, Q
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.incidents.impact import get_open_periods, list_periods, sum_duration
 from apps.incidents.models import Incident
 from apps.status_pages import status_labels

@@ -8,8 +8,8 @@ from datetime import datetime
 from django.db import transaction
 from django.db.models import Q
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.accounts.permissions import Principal
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import get_runs_with_duplicates
 from apps.incidents.models import Incident

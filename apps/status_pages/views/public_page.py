@@ -19,9 +19,9 @@ from django.utils.cache import patch_cache_control
 from django.utils.feedgenerator import Atom1Feed, Rss201rev2Feed, SyndicationFeed
 from django.views.decorators.http import condition, require_GET, require_http_methods
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.time_zones import get_organisation_time_zone
 from apps.core.exceptions import NotFoundError
 from apps.core.list_pages import search_list
 from apps.status_pages import status_labels

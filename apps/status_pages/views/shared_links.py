@@ -11,7 +11,7 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.incidents.models import Incident
 from apps.incidents.timeline import anonymous_item_stream
