@@ -5,7 +5,6 @@ from __future__ import annotations
 import hmac
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import F, Q
 from django.http import HttpRequest
 from django.utils import timezone
@@ -16,7 +15,7 @@ from apps.core.api.problems import RateLimitError
 
 SCIM_SCOPE = "scim"
 RATE_LIMIT_WINDOW = timedelta(seconds=60)
-MAX_CALLS_PER_WINDOW = getattr(settings, "API_CALLS_PER_MINUTE", 3000)
+MAX_CALLS_PER_WINDOW = 3000
 MAX_FAILURES_PER_WINDOW = 100
 MAX_GUESSES = 10  # per token and IP address
 GUESS_WINDOW = timedelta(minutes=15)
