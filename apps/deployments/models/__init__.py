@@ -3,8 +3,9 @@
 from apps.deployments.models.configuration import format_variables
 from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, READ_ONLY_ROLES, ROLES
 from apps.deployments.models.environment_kinds import non_production_filter, parse_kind
+from apps.deployments.models.environments import Environment, EnvironmentConnection
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule, ScheduleInput, is_valid_zone
-from apps.deployments.models.freezes import Freeze, FreezeQuerySet, FreezeState
+from apps.deployments.models.freezes import Freeze, FreezeQuerySet, FreezeState, FreezeSwitch
 from apps.deployments.models.history import LivePeriod, ProductionAccount
 from apps.deployments.models.images import (
     HAS_MISSING_IMAGE,
@@ -39,19 +40,10 @@ from apps.deployments.models.monitoring import (
     MonitoringChange,
 )
 from apps.deployments.models.monitoring_headers import MonitoringHeaders
+from apps.deployments.models.pins import Pin, prefetch_open_pins
+from apps.deployments.models.releases import Deployment, Release
 from apps.deployments.models.scheduling import ReleaseWindow, Reservation
-from apps.deployments.models.services import (
-    Dependency,
-    Deployment,
-    Environment,
-    EnvironmentConnection,
-    FreezeSwitch,
-    Pin,
-    Release,
-    Service,
-    ServiceComponent,
-    prefetch_open_pins,
-)
+from apps.deployments.models.services import Dependency, Service, ServiceComponent
 from apps.deployments.models.verification import (
     DEFAULT_VERIFICATION_MINUTES,
     HAS_FAILED_VERIFICATION,

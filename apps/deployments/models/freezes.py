@@ -1,4 +1,4 @@
-"""The model for rollback and deployment freezes."""
+"""Rollback and deployment freezes, and each environment's kill switch."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models import F, Q
+from django.db.models import F, Q, Value
 
 from apps.core.clock import clock_timestamp, database_now
+from apps.deployments.models.environments import Environment
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule
 from apps.deployments.models.querysets import VisibleQuerySet
-from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 if TYPE_CHECKING:
     from apps.approvals.models import ApprovalRequest
@@ -185,3 +186,16 @@ class Freeze(OrganisationRow):
         if self.scope == "service":
             return self.service_id == environment.service_id
         return True  # organisation-wide or global
+
+
+class FreezeSwitch(OrganisationRow):
+    """An environment's kill switch. The row always exists, so that each intent to act can lock it.
+
+    Only freeze operations write it. `frozen_connections` lists the IDs of the connections that act on accounts frozen
+    through another environment; nothing is sent through them.
+    """
+
+    environment = TenantOneToOneField(Environment, on_delete=models.CASCADE, related_name="freeze_switch")
+    frozen = models.BooleanField(default=False)
+    generation = models.BigIntegerField(default=0)
+    frozen_connections = models.JSONField(default=list, db_default=Value([], models.JSONField()), db_column="held")

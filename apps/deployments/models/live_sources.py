@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.core.clock import is_recent
-from apps.deployments.models.services import Environment
+from apps.deployments.models.environments import Environment
 
 SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_RUN, SOURCE_REGISTRATION = "host", "address", "run", "registration"
 POLL_INTERVAL = timedelta(seconds=10)  # unless the provider's `min_poll_seconds` is longer

@@ -1,11 +1,10 @@
-"""Models for incidents, severities, affected components and clients, notes and attachments."""
+"""The incident model and its queries."""
 
 from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
@@ -23,60 +22,9 @@ from apps.accounts.permissions import (
 )
 from apps.approvals.rules import get_incident_impacts
 from apps.deployments.models import Deployment, Environment, Service
+from apps.incidents.models.impact import AffectedEnvironment
+from apps.incidents.models.severities import Severity
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
-
-
-class Severity(models.TextChoices):
-    """Incident severity, from P0 (a total outage) to P3 (a flaw that can wait)."""
-
-    P0 = "P0"
-    P1 = "P1"
-    P2 = "P2"
-    P3 = "P3"
-
-
-URGENT_SEVERITIES = (Severity.P0, Severity.P1)  # only these may wake people
-
-
-class ImpactLevel(models.TextChoices):
-    """How badly an environment or a component is affected. The values are also states on the status page."""
-
-    DEGRADED = "degraded", "Degraded performance"
-    PARTIAL_OUTAGE = "partial_outage", "Partial outage"
-    MAJOR_OUTAGE = "major_outage", "Major outage"
-
-
-IMPACT_BY_SEVERITY = {"P0": "major_outage", "P1": "partial_outage", "P2": "degraded", "P3": "degraded"}
-
-
-class SeverityDefinition(OrganisationRow):
-    """An organisation's own name, definition and response time for a severity."""
-
-    severity = models.CharField(max_length=2, choices=Severity)
-    name = models.CharField(max_length=40, blank=True)
-    meaning = models.CharField(max_length=300, blank=True)
-    respond_minutes = models.PositiveIntegerField(null=True)
-
-    class Meta:
-        db_table = "incidents_severitymeaning"
-        constraints = [
-            models.UniqueConstraint(fields=["organisation", "severity"], name="one_definition_per_severity"),
-        ]
-        ordering = ["severity"]
-
-
-class Client(OrganisationRow):
-    """A customer that is notified by name, such as an agency or a tenant. Retired clients stay on past incidents."""
-
-    name = models.CharField(max_length=120)
-    retired = models.BooleanField(default=False)
-
-    class Meta:
-        constraints = [models.UniqueConstraint(fields=["organisation", "name"], name="one_client_per_name")]
-        ordering = ["name"]
-
-    def __str__(self) -> str:
-        return self.name
 
 
 class IncidentQuerySet(models.QuerySet["Incident"]):
@@ -260,7 +208,7 @@ class Incident(OrganisationRow):
         return None
 
     @property
-    def additional_environments(self) -> list["AffectedEnvironment"]:
+    def additional_environments(self) -> list[AffectedEnvironment]:
         """The affected environments besides the primary one that the viewer can see, ordered by name."""
         visibility = self.viewer_visibility
         rows = [
@@ -284,121 +232,3 @@ class Incident(OrganisationRow):
 
     def list_additional_environment_ids(self) -> list[UUID]:
         return [row.environment_id for row in self.affected_environments.all()]
-
-
-class AffectedEnvironmentManager(models.Manager["AffectedEnvironment"]):
-    def get_queryset(self) -> models.QuerySet["AffectedEnvironment"]:
-        return super().get_queryset().select_related("environment__service", "environment__live")
-
-
-class AffectedEnvironment(OrganisationRow):
-    """An environment that an incident affects, with its impact. A blank impact follows the incident's severity.
-
-    The primary environment is always affected, but has a row only once its impact or recovery was set. Read the rows
-    through `scope.list_affected_environments`, which fills that gap.
-    """
-
-    incident = TenantForeignKey(Incident, related_name="affected_environments", on_delete=models.CASCADE)
-    environment = TenantForeignKey("deployments.Environment", related_name="+")
-    impact = models.CharField(max_length=20, choices=ImpactLevel, blank=True)
-    recovered_at = models.DateTimeField(null=True)  # set if it recovered before the incident was resolved
-
-    objects = AffectedEnvironmentManager()
-
-    class Meta:
-        constraints = [
-            models.UniqueConstraint(fields=["incident", "environment"], name="one_impact_per_incident_and_environment"),
-            models.CheckConstraint(
-                condition=Q(impact__in=["", *ImpactLevel.values]), name="environment_impact_is_valid"
-            ),
-        ]
-
-    @property
-    def is_primary(self) -> bool:
-        return self.environment_id == self.incident.environment_id
-
-    @property
-    def effective_impact(self) -> str:
-        """The impact that was set, or else the one implied by the incident's severity."""
-        return self.impact or IMPACT_BY_SEVERITY[self.incident.severity]
-
-
-class RetainedAssessmentQuerySet(models.QuerySet["RetainedAssessment"]):
-    def in_force(self) -> "RetainedAssessmentQuerySet":
-        return self.filter(Q(expires_at=None) | Q(expires_at__gt=Now()))
-
-
-class RetainedAssessment(OrganisationRow):
-    """An incident's severity and impacts in one environment, before a change that no second user has confirmed."""
-
-    incident = TenantForeignKey(Incident, related_name="retained_assessments", on_delete=models.CASCADE)
-    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
-    severity = models.CharField(max_length=2)
-    impacts = ArrayField(models.CharField(max_length=20))
-    changed_by = TenantForeignKey("accounts.Person", null=True, related_name="+")  # None for a service token
-    expires_at = models.DateTimeField(null=True)  # set when the incident is resolved
-
-    objects = RetainedAssessmentQuerySet.as_manager()
-
-
-class AffectedManager(models.Manager["IncidentImpact"]):
-    def get_queryset(self) -> models.QuerySet["IncidentImpact"]:
-        return super().get_queryset().select_related("component", "client")
-
-
-class IncidentImpact(OrganisationRow):
-    """Marks a service component or a client as affected by an incident."""
-
-    incident = TenantForeignKey(Incident, related_name="affected", on_delete=models.CASCADE)
-    component = TenantForeignKey("deployments.ServiceComponent", null=True, related_name="+", db_column="part_id")
-    client = TenantForeignKey(Client, null=True, related_name="+")
-    impact = models.CharField(max_length=20, choices=ImpactLevel, blank=True, default="", db_default="")
-
-    objects = AffectedManager()
-
-    class Meta:
-        db_table = "incidents_affected"
-        constraints = [
-            models.UniqueConstraint(fields=["incident", "component"], name="one_impact_per_incident_and_component"),
-            models.UniqueConstraint(fields=["incident", "client"], name="one_impact_per_incident_and_client"),
-            models.CheckConstraint(
-                condition=Q(component=None) ^ Q(client=None), name="impact_is_for_component_or_client"
-            ),
-            models.CheckConstraint(condition=Q(impact__in=["", *ImpactLevel.values]), name="component_impact_is_valid"),
-        ]
-
-
-class Note(OrganisationRow):
-    """The current text of a note. Earlier versions are in the audit log.
-
-    `occurred_at` may be long before the note was written. The note is then `backdated`, and the timeline shows it at
-    that time.
-    """
-
-    incident = TenantForeignKey(Incident, related_name="notes")
-    author = TenantForeignKey("accounts.Person", related_name="+")
-    text = models.TextField()
-    occurred_at = models.DateTimeField()
-    created_at = models.DateTimeField(auto_now_add=True)
-    backdated = models.BooleanField(default=False, db_column="recalled")
-    corrections = models.PositiveSmallIntegerField(default=0)
-
-    class Meta:
-        ordering = ["occurred_at"]
-        indexes = [
-            models.Index(fields=["incident", "occurred_at"], name="recalled_notes", condition=Q(backdated=True)),
-        ]
-
-
-class Attachment(OrganisationRow):
-    """A file attached to a note as evidence. Immutable, and only served as a download."""
-
-    note = TenantForeignKey(Note, related_name="attachments")
-    name = models.CharField(max_length=150)
-    media_type = models.CharField(max_length=100)
-    size = models.PositiveIntegerField()
-    digest = models.CharField(max_length=64)
-    content = models.BinaryField()
-
-    class Meta:
-        ordering = ["name"]
