@@ -128,13 +128,10 @@ def get_timeline(request: Request, arguments: TimelineArguments) -> Fields:
     incident = references.resolve_incident(request, arguments.incident)
     audience = get_audience(request.person, incident)
     events = get_visible_events(incident.pk, audience).exclude(kind__in=list_verbose_kinds())
-    if arguments.before:
-        events = events.filter(seq__lt=arguments.before)
-    latest_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # the extra row shows that there is a next page
-    items = [build_timeline_item(event) for event in latest_events[:PAGE_SIZE]]
+    page_events, next_cursor = events.read_page_before(arguments.before, PAGE_SIZE)
     return {
-        "events": [select_fields(item, EVENT_FIELDS) for item in items],
-        "next": items[-1].seq if len(latest_events) > PAGE_SIZE else None,
+        "events": [select_fields(build_timeline_item(event), EVENT_FIELDS) for event in page_events],
+        "next": next_cursor,
         "html_url": serialize_summary(request, incident).html_url,
     }
 

@@ -31,6 +31,12 @@ class EventQuerySet(models.QuerySet["Event"]):
         """Events with a sequence number greater than `seq`, oldest first."""
         return self.filter(seq__gt=seq).order_by("seq")
 
+    def read_page_before(self, seq: int | None, size: int) -> tuple[list["Event"], int | None]:
+        """Return the events before `seq` (or the latest), newest first, and the next page's cursor, if any."""
+        earlier = self.filter(seq__lt=seq) if seq else self
+        events = list(earlier.order_by("-seq")[: size + 1])  # the extra row shows that there is a next page
+        return events[:size], events[size - 1].seq if len(events) > size else None
+
 
 class ClampedDateTimeField(models.DateTimeField):  # type: ignore[type-arg]
     """Reads an extreme time as the nearest ordinary one, since Python cannot load it and the row cannot be repaired."""

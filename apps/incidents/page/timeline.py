@@ -190,11 +190,7 @@ def get_page(
 ) -> EntryPage:
     """Return the entries before `before_seq` (0 for the latest), newest first, and the next page's cursor."""
     events = filters.apply(get_visible_events(incident_id, audience).exclude(kind__in=HIDDEN_KINDS))
-    if before_seq:
-        events = events.filter(seq__lt=before_seq)
-    fetched_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # one extra reveals a next page
-    page_events = fetched_events[:PAGE_SIZE]
-    next_cursor = page_events[-1].seq if len(fetched_events) > PAGE_SIZE else None
+    page_events, next_cursor = events.read_page_before(before_seq, PAGE_SIZE)
     entries = build_entries(
         incident_id,
         audience,

@@ -6,6 +6,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
+from apps.core.list_pages import update_query_string
 from apps.people.audit_log.permissions import may_read_audit_log
 from apps.timeline import entries
 from apps.timeline.audit.daily_check import load_latest_report
@@ -21,21 +22,12 @@ MAX_SEARCH_WORDS = 8
 def audit_log_page(request: Request) -> HttpResponse:
     """Show the audit log, latest first and paginated. `?q=` searches the text; `?actor=` and `?kind=` filter it."""
     may_read_audit_log(request).raise_if_denied()
-    # An event's `seq` is its position in the log. `?before=` is the pagination cursor, and 0 means the first page.
     before_seq = entries.parse_int_param(request, "before", default=0, maximum=entries.MAX_SEQ)
     filters = {name: _get_filter_value(request, name) for name in ("q", "actor", "kind")}
     events = Event.objects.filter(organisation=request.organisation, seq__isnull=False)
-    events = _apply_filters(events, filters)
-
-    first_page_url = ""
-    if before_seq:
-        events = events.filter(seq__lt=before_seq)
-        first_page_url = _build_query_string(request, before="")
-    page_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])  # one extra, to detect a next page
-    next_page_url = ""
-    if len(page_events) > PAGE_SIZE:
-        page_events = page_events[:PAGE_SIZE]
-        next_page_url = _build_query_string(request, before=str(page_events[-1].seq))
+    page_events, next_cursor = _apply_filters(events, filters).read_page_before(before_seq, PAGE_SIZE)
+    first_page_url = update_query_string(request, before="") if before_seq else ""
+    next_page_url = update_query_string(request, before=next_cursor) if next_cursor else ""
 
     latest_integrity_check = load_latest_report()
     verification = None
@@ -64,12 +56,3 @@ def _apply_filters(events: EventQuerySet, filters: dict[str, str]) -> EventQuery
     if filters["kind"]:
         events = events.filter(kind__startswith=filters["kind"])
     return events
-
-
-def _build_query_string(request: HttpRequest, before: str) -> str:
-    """Return the current query string with a new `before` cursor. An empty cursor links to the first page."""
-    params = request.GET.copy()
-    params.pop("before", None)
-    if before:
-        params["before"] = before
-    return f"?{params.urlencode()}"

@@ -17,7 +17,7 @@ An app's `api.py`:
         service: str
         @classmethod
         def from_model(cls, incident: Incident) -> Self:
-            return cls(id=incident.pk, title=incident.title, service=incident.service.slug)
+            return cls.from_row(incident, service=incident.service.slug)   # list only computed fields
     @router.get("/incidents", response=rest_api.Page[IncidentResponse], summary="List incidents")
     def list_incidents(request: Request, listing: Query[IncidentListing]) -> rest_api.Page[IncidentResponse]:
         incidents = Incident.objects.filter(organisation=request.organisation)
@@ -74,11 +74,16 @@ from apps.core.api.problems import (
     problem_response,
 )
 from apps.core.api.responses import Page, PreciseTimestamp, ResponseSchema
-from apps.core.pagination import paginate_list
 from apps.web.rest_api.bearer import BearerAuth, ServiceAccount, get_actor, require_person, require_scope
 from apps.web.rest_api.csv_files import csv_response, record_download
 from apps.web.rest_api.idempotency import created_with_secret, idempotent, idempotent_after_reading
-from apps.web.rest_api.pagination import get_keyset_page, paginate, paginate_history, paginate_pinned_first
+from apps.web.rest_api.pagination import (
+    get_keyset_page,
+    paginate,
+    paginate_history,
+    paginate_list,
+    paginate_pinned_first,
+)
 from apps.web.rest_api.pending_changes import PendingChangesResponse, PendingChangeSummary
 from apps.web.rest_api.references import get_or_404, get_viewer, resolve_reference
 from apps.web.rest_api.tokens import SCIM_SCOPE, authenticate, count_call
