@@ -62,7 +62,7 @@ class MetricGroup(ResponseSchema):
     metrics: Annotated[list[MetricValue], Formerly("figures")]
 
     @classmethod
-    def from_row(cls, row: ReportRow) -> Self:
+    def from_report_row(cls, row: ReportRow) -> Self:
         group = f"{row.group:%Y-%m}" if isinstance(row.group, date) else row.group
         return cls(group=group or None, metrics=[MetricValue.from_result(result) for result in row.metrics])
 
@@ -80,7 +80,7 @@ class ServiceDeliveryMetrics(ResponseSchema):
     recovery_minutes: float | None
 
     @classmethod
-    def from_row(cls, row: DeliveryMetrics) -> Self:
+    def from_metrics(cls, row: DeliveryMetrics) -> Self:
         return cls.from_row(
             row,
             service=row.service.slug,
@@ -111,9 +111,9 @@ class MetricsResponse(ResponseSchema):
             summary=report.verdict,
             metrics=[OverallMetricValue.from_result(result) for result in report.overall],
             by=grouping,
-            groups=[MetricGroup.from_row(row) for row in report.rows],
+            groups=[MetricGroup.from_report_row(row) for row in report.rows],
             html_url=settings.BASE_URL + reverse("metrics:list"),
-            delivery=[ServiceDeliveryMetrics.from_row(row) for row in delivery],
+            delivery=[ServiceDeliveryMetrics.from_metrics(row) for row in delivery],
         )
 
 

@@ -72,7 +72,7 @@ class MatrixEnvironment(rest_api.ResponseSchema):
     releases: list[MatrixEntry]
 
     @classmethod
-    def from_row(cls, row: MatrixRow) -> Self:
+    def from_matrix_row(cls, row: MatrixRow) -> Self:
         environment = row.environment
         origin = row.rollback_origin
         return cls.from_row(
@@ -101,7 +101,7 @@ def get_release_matrix(request: Request, slug: str) -> ReleaseMatrixResponse:
     matrix = build_matrix(service, get_visibility(request.actor), permissions.get_release_visibility(request.actor))
     return ReleaseMatrixResponse(
         releases=[MatrixRelease.from_column(column) for column in matrix.columns],
-        environments=[MatrixEnvironment.from_row(row) for row in matrix.rows],
+        environments=[MatrixEnvironment.from_matrix_row(row) for row in matrix.rows],
         has_more=matrix.has_more,
         html_url=f"{get_service_url(service)}#release-matrix",
     )

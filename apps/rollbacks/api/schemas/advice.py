@@ -40,7 +40,7 @@ class AdviceMatrixRow(ResponseSchema):
     line: int | None
 
     @classmethod
-    def from_row(cls, row: MatrixRow) -> Self:
+    def from_matrix_row(cls, row: MatrixRow) -> Self:
         return cls(issue=row.rule.issue, severity=row.rule.severity, playbook=row.slug, line=row.rule.line)
 
 
@@ -64,12 +64,12 @@ class AdviceSeverity(ResponseSchema):
         return cls(
             current=advice.incident.severity,
             recommended=judgement.severity or None,
-            rule=AdviceMatrixRow.from_row(judgement.deciding_row) if judgement.deciding_row else None,
+            rule=AdviceMatrixRow.from_matrix_row(judgement.deciding_row) if judgement.deciding_row else None,
             respond_minutes=judgement.respond_minutes,
             # Matching rules that lost to one with a stricter severity.
-            conflicts=[AdviceMatrixRow.from_row(conflict.milder) for conflict in judgement.conflicts],
+            conflicts=[AdviceMatrixRow.from_matrix_row(conflict.milder) for conflict in judgement.conflicts],
             # Matching rules that lost to a narrower, milder exception.
-            overruled=[AdviceMatrixRow.from_row(row) for row in judgement.overruled],
+            overruled=[AdviceMatrixRow.from_matrix_row(row) for row in judgement.overruled],
         )
 
 
