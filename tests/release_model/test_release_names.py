@@ -13,8 +13,8 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.live_sync import apply_url_report
 from apps.releases.tracking.registration import register_deployment
 from tests.deployments.conftest import ada, mavericks, production
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan, eu
 from tests.release_model.team import compute_hash
+from tests.releases.support.release_verdicts import _every_release_has_a_plan, eu
 
 __all__ = ["_every_release_has_a_plan", "ada", "eu", "mavericks", "production"]
 

@@ -1,1 +1,1 @@
-"""Release identity, verdicts and the deploy gate."""
+"""Release tracking, identity, verdicts, rollback targets and the deploy gate."""

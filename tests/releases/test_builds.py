@@ -19,9 +19,9 @@ from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.verdicts import build_has_verdict_filter, get_verdict
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.support.builds import COMMIT, FIRST, OLD_COMMIT, SECOND, THIRD, deploy, deploy_old, roll_back
-from tests.deployments.support.redeploy import cast_vote, request_redeploy
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, tess, us
+from tests.releases.support.builds import COMMIT, FIRST, OLD_COMMIT, SECOND, THIRD, deploy, deploy_old, roll_back
+from tests.releases.support.redeploy import cast_vote, request_redeploy
+from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, tess, us
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 

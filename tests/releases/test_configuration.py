@@ -28,9 +28,9 @@ from apps.timeline.models import Event
 from rollback_portal.sdk import ConnectionConfig, fingerprint_variables
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.registration import get_commit, hosting
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
 from tests.detection.support.failed_verification import add_scoped_person
+from tests.releases.support.registration import get_commit, hosting
+from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
 
 __all__ = ["_every_release_has_a_plan", "eu", "hosting", "staging", "us"]
 

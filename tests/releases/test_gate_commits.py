@@ -15,7 +15,7 @@ from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.redeploy import cast_vote, request_redeploy
+from tests.releases.support.redeploy import cast_vote, request_redeploy
 
 __all__ = ["run_cli"]
 GOOD, BAD, FIX = "a1" * 20, "b2" * 20, "c3" * 20

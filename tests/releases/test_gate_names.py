@@ -9,11 +9,11 @@ import pytest
 from apps.releases.marking import mark_unfit
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import DeploymentFactory
-from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
-from tests.deployments.support.gate_names import ask
-from tests.deployments.support.redeploy import cast_vote, request_redeploy
-from tests.deployments.support.release_names import generate_builds
-from tests.deployments.support.release_verdicts import (
+from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
+from tests.releases.support.gate_names import ask
+from tests.releases.support.redeploy import cast_vote, request_redeploy
+from tests.releases.support.release_names import generate_builds
+from tests.releases.support.release_verdicts import (
     _every_release_has_a_plan,
     check_gate,
     create_scoped_user,

@@ -12,9 +12,9 @@ from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.reverification import verify_again
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
-from tests.deployments.support.gate_names import ask
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan, create_scoped_user, eu, staging, us
+from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
+from tests.releases.support.gate_names import ask
+from tests.releases.support.release_verdicts import _every_release_has_a_plan, create_scoped_user, eu, staging, us
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "us"]
 FIGURES = "12 of 120 requests failed."

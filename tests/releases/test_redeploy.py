@@ -21,9 +21,9 @@ from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
-from tests.deployments.support.redeploy import CAUSE, cast_vote, request_redeploy
 from tests.errors import raises_code
 from tests.html import compact_html
+from tests.releases.support.redeploy import CAUSE, cast_vote, request_redeploy
 
 
 @pytest.fixture(autouse=True)

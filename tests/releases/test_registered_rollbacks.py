@@ -9,9 +9,9 @@ from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.gate_names import ask
-from tests.deployments.support.registration import MIGRATIONS, get_commit, get_digest, hosting
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan
+from tests.releases.support.gate_names import ask
+from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
+from tests.releases.support.release_verdicts import _every_release_has_a_plan
 
 __all__ = ["_every_release_has_a_plan", "hosting"]
 

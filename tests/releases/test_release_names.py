@@ -10,7 +10,7 @@ from apps.deployments.models import Deployment
 from apps.releases.identity.names import parse_name
 from apps.releases.identity.resolving import find_deployments, resolve
 from tests.deployments.factories import DeploymentFactory
-from tests.deployments.support.release_names import NUMBERS, generate_builds
+from tests.releases.support.release_names import NUMBERS, generate_builds
 
 COMMIT, DIGEST = "abc1234" + "d" * 33, "sha256:" + "e1" * 32
 

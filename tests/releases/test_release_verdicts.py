@@ -14,8 +14,8 @@ from apps.releases.tracking.live_release import mark_rolled_back, record_went_li
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.redeploy import cast_vote, request_redeploy
-from tests.deployments.support.release_verdicts import (
+from tests.releases.support.redeploy import cast_vote, request_redeploy
+from tests.releases.support.release_verdicts import (
     _every_release_has_a_plan,
     check_gate,
     create_scoped_user,

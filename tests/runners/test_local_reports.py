@@ -26,8 +26,8 @@ from apps.timeline.models import Event
 from rollback_portal.runner.protocol import STANDARD_INSTALLATION
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.release_verdicts import check_gate
 from tests.incidents.factories import IncidentFactory
+from tests.releases.support.release_verdicts import check_gate
 from tests.runners.processes import RunnerProcess
 from tests.runners.team import RunnerTeam
 

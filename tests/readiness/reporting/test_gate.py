@@ -19,9 +19,9 @@ from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.gate_names import ask
-from tests.deployments.support.release_verdicts import _every_release_has_a_plan
 from tests.readiness.reporting.conftest import build_failure, create_scoped_person
+from tests.releases.support.gate_names import ask
+from tests.releases.support.release_verdicts import _every_release_has_a_plan
 
 __all__ = ["_every_release_has_a_plan", "run_cli"]
 ENVIRONMENT_URL = "/api/v1/services/portal/environments/production"

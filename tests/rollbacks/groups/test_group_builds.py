@@ -6,7 +6,7 @@ import pytest
 
 from apps.rollbacks.groups import proposals
 from tests.deployments.factories import EnvironmentFactory
-from tests.deployments.support.builds import FIRST, SECOND, deploy, deploy_old
+from tests.releases.support.builds import FIRST, SECOND, deploy, deploy_old
 
 Member = make_dataclass("Member", ["proposal_input", "draft"])
 ProposalInput = make_dataclass("ProposalInput", ["target", "previous"])

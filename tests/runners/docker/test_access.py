@@ -21,7 +21,7 @@ from apps.timeline.models import Event
 from rollback_portal.runner.agent.history_recorder import HistoryRecorder
 from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.local.target import list_local_targets
-from tests.deployments.support.release_verdicts import check_gate
+from tests.releases.support.release_verdicts import check_gate
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.processes import RunnerProcess, wait_until
 from tests.runners.team import RunnerTeam

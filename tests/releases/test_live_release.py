@@ -23,14 +23,14 @@ from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelea
 from rollback_portal.simulators import Simulators
 from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
-from tests.deployments.support.live_release import (
+from tests.providers.factories import redirect_connection
+from tests.releases.support.live_release import (
     call_vercel,
     find_former_live_reference,
     get_project_id,
     hosted_environment,
     poll_host,
 )
-from tests.providers.factories import redirect_connection
 
 __all__ = ["hosted_environment"]
 

@@ -18,9 +18,9 @@ from apps.releases.marking import mark_good
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.targets.identifiers import get_by_identifier
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.deployments.support.default_target import fail_verification
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.releases.support.default_target import fail_verification
 
 migration = import_module("apps.deployments.migrations.0021_merge_duplicate_deployments")
 FIRST_COMMIT, SECOND_COMMIT = "a" * 40, "b" * 40

@@ -1,4 +1,4 @@
-"""Helpers shared by `releases/test_release_verdicts.py` and related tests."""
+"""Helpers shared by `test_release_verdicts.py` and related tests."""
 
 from __future__ import annotations
 

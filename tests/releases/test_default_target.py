@@ -23,9 +23,9 @@ from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.deployments.support.default_target import fail_verification
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory
+from tests.releases.support.default_target import fail_verification
 
 
 def deploy(environment, version, hours_ago, state="", **fields):

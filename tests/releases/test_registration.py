@@ -18,7 +18,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.conftest import make_api_client
-from tests.deployments.support.registration import MIGRATIONS, get_commit, get_digest, hosting
+from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
 
 __all__ = ["hosting"]
 
