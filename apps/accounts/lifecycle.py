@@ -36,6 +36,7 @@ from apps.core.parsing.phones import parse_phone
 from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Event
+from rollback_portal.text import pluralise
 
 DEACTIVATION_UNDO_WINDOW = timedelta(days=7)
 
@@ -317,8 +318,7 @@ def _request_role_approval(person: Person, roles: Sequence[Role], by: Actor) -> 
     arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
     permissions = grants.get_combined_permissions(roles)
     role_names = " and ".join(role.name for role in roles)
-    noun = "role" if len(roles) == 1 else "roles"
-    title = f"Assign the {role_names} {noun} to {person.name}"
+    title = f"Assign the {role_names} {pluralise(len(roles), 'role')} to {person.name}"
     change = SensitiveChange(
         action="role.give",
         subject=person,

@@ -16,6 +16,8 @@ from django.core.paginator import Page, Paginator
 from django.db.models import Model, Q, QuerySet
 from django.http import HttpRequest
 
+from rollback_portal.text import format_count
+
 RowT = TypeVar("RowT")
 PAGE_SIZE = 20
 SEARCH_PARAM, ANCHOR_PARAM = "find", "at"
@@ -55,7 +57,7 @@ class ListPage:
     @property
     def total_label(self) -> str:
         """The total, such as “312 services”."""
-        return f"{self.total} {self.singular if self.total == 1 else self.plural}"
+        return format_count(self.total or 0, self.singular, self.plural)
 
     @property
     def count_label(self) -> str:

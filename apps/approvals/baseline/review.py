@@ -31,6 +31,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Event
+from rollback_portal.text import format_count
 
 REQUESTER_PERMISSIONS = (ADMINISTER, PUBLISH_PLAYBOOKS, PROPOSE, APPROVE)
 EDIT_EVENT_KINDS = (
@@ -172,7 +173,7 @@ def request_review(organisation: Organisation, *, by: Person, changes_hash: str)
         if Binding.from_json(pending.control_change.binding).changes != changes:
             void_request(pending, by=by, reason="replaced by a review of the current changes")
     count = len(group_changes(organisation.pk, changes))
-    title = f"Review {count} configuration change{'s' if count > 1 else ''}"
+    title = f"Review {format_count(count, 'configuration change')}"
     change = SensitiveChange(control_changes.REVIEW_ACTION, organisation, title, {}, frozenset({APPROVE}))
     if pending_change := control_changes.request_second_approval(change, by, Binding(changes)):
         return pending_change

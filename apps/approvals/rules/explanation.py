@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from apps.approvals.rules.combination import Combination
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, rank_requirement
 from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 NO_RULE_MESSAGE = "No approval needed: no rule requires one"
 MAX_LISTED_RULES = 2  # the page lists them all
@@ -62,8 +62,7 @@ def _compare_strictness(winner: RuleCandidate, losing_rules: Sequence[RuleCandid
     if weaker_rules:
         clauses.append(f"this rule is stricter than {_format_rule_names(weaker_rules)}")
     if equal_rules:
-        verb = "is" if len(equal_rules) == 1 else "are"
-        clauses.append(f"{_format_rule_names(equal_rules)} {verb} equally strict")
+        clauses.append(f"{_format_rule_names(equal_rules)} {pluralise(len(equal_rules), 'is', 'are')} equally strict")
     return clauses
 
 

@@ -25,6 +25,7 @@ from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing import ParseError, datetimes, durations
 from rollback_portal.sdk.timestamps import parse_timestamp
+from rollback_portal.text import join_names
 
 MAX_DEPTH = 32
 MAX_NODES = 10_000
@@ -116,8 +117,7 @@ class OneOf:
         if self._any_case:
             choice = next((candidate for candidate in self.choices if candidate.lower() == text.lower()), text)
         if choice not in self.choices and not self._allow_unknown:
-            valid_choices = ", ".join(self.choices[:-1]) + " or " + self.choices[-1]
-            raise PydanticCustomError("unknown_word", "Must be {known}.", {"known": valid_choices})
+            raise PydanticCustomError("unknown_word", "Must be {known}.", {"known": join_names(self.choices, "or")})
         return choice
 
 

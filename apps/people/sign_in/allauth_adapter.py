@@ -12,7 +12,6 @@ from allauth.core import context
 from django.conf import settings
 from django.db import connections, transaction
 from django.http import HttpRequest
-from django.template.defaultfilters import pluralize
 from django.urls import reverse
 from django.utils import timezone
 from django.utils.http import url_has_allowed_host_and_scheme
@@ -25,6 +24,7 @@ from apps.core.email_layout import render_email
 from apps.people.sign_in import audit
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
+from rollback_portal.text import format_count
 
 log = logging.getLogger("apps.accounts")
 EMAIL_THREAD_NAME = "password-reset-email"
@@ -84,7 +84,7 @@ class AccountAdapter(DefaultAccountAdapter):
         with unrestricted():  # bypass row-level security to reach all of the user's organisations
             for person in list_active_people(user):
                 revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
-                token_suffix = f" and {revoked_count} token{pluralize(revoked_count)}" if revoked_count else ""
+                token_suffix = f" and {format_count(revoked_count, 'token')}" if revoked_count else ""
                 revoked_description = f"Other sessions{token_suffix}"
                 record_event(PASSWORD_CHANGED, person, by=person, ended=revoked_description)
 

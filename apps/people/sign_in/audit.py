@@ -6,7 +6,6 @@ does not reveal whether an account exists. Each account gets at most one failure
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any
 
@@ -24,12 +23,14 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
+from rollback_portal.text import join_names
 
 FAILURE_EVENT_INTERVAL = timedelta(minutes=15)
 BATCH_SIZE = 500  # emails per round
 WRONG_PASSWORD, WRONG_FACTOR = "incorrect password", "two-factor authentication failed"
 REAUTHENTICATION_FAILED, DEACTIVATED = "reauthentication failed", "deactivated"
 SSO_REJECTED = "SSO sign-in rejected"
+MAX_LISTED_VALUES = 5
 METHOD_LABELS = {"totp": "an authentication code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
 
 
@@ -97,8 +98,10 @@ def _record_failure_event(person: Person, attempts: list[FailedSignIn]) -> None:
         by=SYSTEM,
         name=person.name,
         tries=f"{len(attempts)} attempts" if len(attempts) > 1 else "An attempt",
-        reasons=_join_unique(attempt.reason for attempt in attempts),
-        places=_join_unique(attempt.ip_address or "localhost" for attempt in attempts),
+        reasons=join_names(dict.fromkeys(attempt.reason for attempt in attempts), limit=MAX_LISTED_VALUES),
+        places=join_names(
+            dict.fromkeys(attempt.ip_address or "localhost" for attempt in attempts), limit=MAX_LISTED_VALUES
+        ),
         count=len(attempts),
         since=attempts[0].at,
         until=attempts[-1].at,
@@ -135,10 +138,3 @@ def _describe_auth_methods(request: HttpRequest, user: User) -> str:
         if label not in labels:
             labels.append(label)
     return " and ".join(labels) or "a link"
-
-
-def _join_unique(labels: Iterable[str], limit: int = 5) -> str:
-    """Join up to `limit` distinct labels, followed by the number omitted."""
-    unique_labels = list(dict.fromkeys(labels))
-    suffix = f" and {len(unique_labels) - limit} more" if len(unique_labels) > limit else ""
-    return ", ".join(unique_labels[:limit]) + suffix

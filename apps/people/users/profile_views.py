@@ -26,6 +26,7 @@ from apps.people.users.forms import DetailsForm, OrganisationSwitchForm
 from apps.web import rest_api
 from apps.web.middleware import remember_organisation
 from apps.web.requests import Request
+from rollback_portal.text import format_count
 
 
 @require_GET
@@ -78,8 +79,7 @@ def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
 @require_POST
 def revoke_other_sessions(request: Request) -> HttpResponse:
     revoked_count = end_other_sessions(request)
-    noun = "session" if revoked_count == 1 else "sessions"
-    messages.info(request, f"Signed out of {revoked_count} other {noun}.")
+    messages.info(request, f"Signed out of {format_count(revoked_count, 'other session')}.")
     return redirect("people:profile")
 
 

@@ -25,6 +25,7 @@ from apps.providers.runners import access_check
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.contract import ErrorCategory, Finding, ProviderError
+from rollback_portal.text import format_count
 
 logger = logging.getLogger(__name__)
 
@@ -130,7 +131,4 @@ def _summarize_findings(findings: Sequence[Finding]) -> str:
     if errors:
         return f"failed ({errors[0].rstrip('.')})"
     warnings = [finding for finding in findings if finding.level == "warning"]
-    if not warnings:
-        return "passed"
-    noun = "warning" if len(warnings) == 1 else "warnings"
-    return f"passed with {len(warnings)} {noun}"
+    return f"passed with {format_count(len(warnings), 'warning')}" if warnings else "passed"

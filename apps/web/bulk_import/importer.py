@@ -13,6 +13,7 @@ from apps.accounts.permissions import Principal
 from apps.core.exceptions import PermissionResult
 from apps.web.bulk_import.columns import Column, format_column_name
 from apps.web.bulk_import.table import Row
+from rollback_portal.text import format_count
 
 
 @dataclass(frozen=True)
@@ -98,4 +99,4 @@ class Importer:
 
     def format_count(self, number: int) -> str:
         """Return “1 person” or “12 people”."""
-        return f"{number} {self.singular if number == 1 else self.plural}"
+        return format_count(number, self.singular, self.plural)

@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.accounts.authentication import count_attempt, get_attempt_count, get_client_ip, hash_secret
 from apps.accounts.models import Token
 from apps.core.api.problems import RateLimitError
+from rollback_portal.text import format_count
 
 SCIM_SCOPE = "scim"
 RATE_LIMIT_WINDOW = timedelta(seconds=60)
@@ -103,5 +104,5 @@ def _count_failure(request: HttpRequest) -> None:
 
 def _build_rate_limit_error(window: timedelta, reason: str) -> RateLimitError:
     minutes = max(1, int(window.total_seconds()) // 60)
-    wait_text = f"{minutes} minute{'' if minutes == 1 else 's'}"
+    wait_text = format_count(minutes, "minute")
     return RateLimitError(f"{reason} Try again in {wait_text}.", retry_after=int(window.total_seconds()))
