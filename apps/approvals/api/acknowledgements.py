@@ -30,13 +30,11 @@ class PendingAcknowledgementResponse(ApprovalAcknowledgement):
 
     @classmethod
     def from_model(cls, acknowledgement: PendingAcknowledgement) -> Self:
-        return cls(
+        return cls.from_row(
+            acknowledgement,
             **dict(ApprovalAcknowledgement.from_model(acknowledgement)),
-            id=acknowledgement.pk,
             approval=acknowledgement.approval_request_id,
             title=acknowledgement.approval_request.title,
-            reason=acknowledgement.reason,
-            created_at=acknowledgement.created_at,
             html_url=settings.BASE_URL + acknowledgement.approval_request.url,
         )
 

@@ -162,18 +162,13 @@ class ApprovalRequestResponse(ApprovalStatus):
 
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest) -> Self:
-        return cls(
+        return cls.from_row(
+            approval_request,
             **dict(ApprovalStatus.from_model(approval_request)),
-            kind=approval_request.kind,
             title=approval_request.decision_title,
-            state=cast(RequestState, approval_request.state),
-            content_hash=approval_request.content_hash,
             plan_hash=approval_request.decision_hash,  # differs from `content_hash` if requests are approved jointly
             requester=approval_request.requester.email,
-            losses=approval_request.losses,
-            risks=approval_request.risks,
             confirm=approval_request.confirm,  # the text that an approver must type, if any
-            requested_at=approval_request.requested_at,
             facts=[ApprovalFact.model_validate(fact) for fact in get_facts(approval_request)],
             facts_complete=not has_section(approval_request),
             html_url=settings.BASE_URL + approval_request.url,

@@ -6,7 +6,7 @@ import json
 import math
 import re
 import unicodedata
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 from uuid import UUID
@@ -183,24 +183,18 @@ def _clean_value(field: Field, value: object, field_path: str, has_runner: bool)
         raise InvalidInputError(f"“{field.name}” must be at most {MAX_VALUE_LENGTH} characters.", field=field_path)
     if field.kind == "url":
         _validate_url(value, field_path, has_runner)
-    if validate_format := VALIDATORS_BY_KIND.get(field.kind):
-        validate_format(field, value, field_path)
+    elif field.kind == "number" and not re.fullmatch(r"-?[0-9]{1,18}(\.[0-9]{1,9})?", value):
+        raise InvalidInputError(f"“{field.name}” must be a number, such as 42 or 0.5.", field=field_path)
+    elif field.kind == "choice" and value not in field.choices:
+        raise InvalidInputError(f"“{field.name}” must be one of: {', '.join(field.choices)}.", field=field_path)
+    elif field.kind == "email":
+        _validate_email_field(field, value, field_path)
     if field.validator:
         try:
             field.validator(value)
         except ValueError as error:
             raise InvalidInputError(str(error), field=field_path) from None
     return value
-
-
-def _validate_number(field: Field, value: str, field_path: str) -> None:
-    if not re.fullmatch(r"-?[0-9]{1,18}(\.[0-9]{1,9})?", value):
-        raise InvalidInputError(f"“{field.name}” must be a number, such as 42 or 0.5.", field=field_path)
-
-
-def _validate_choice(field: Field, value: str, field_path: str) -> None:
-    if value not in field.choices:
-        raise InvalidInputError(f"“{field.name}” must be one of: {', '.join(field.choices)}.", field=field_path)
 
 
 def _validate_email_field(field: Field, value: str, field_path: str) -> None:
@@ -221,14 +215,6 @@ def _validate_url(value: str, field_path: str, has_runner: bool) -> None:
             egress_policy.validate_url(value)
     except egress_policy.AddressNotAllowedError as error:
         raise InvalidInputError(str(error), code="address_not_allowed", field=field_path) from None
-
-
-# Values of every kind are stored as strings; these validate the string's format.
-VALIDATORS_BY_KIND: dict[str, Callable[[Field, str, str], None]] = {
-    "number": _validate_number,
-    "choice": _validate_choice,
-    "email": _validate_email_field,
-}
 
 
 def _clean_json(value: object, field_path: str) -> dict[str, str]:
