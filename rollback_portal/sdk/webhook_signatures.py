@@ -26,7 +26,7 @@ WEBHOOK_SECRET = Field(
     "webhook_secret",
     "Webhook secret",
     required=False,
-    help="Signing secret of the provider's webhook for this connection.",
+    help="Authenticates this connection's webhooks, as a signing secret or a token, depending on the provider.",
     source="The webhook's settings at the provider. If it does not issue a secret, enter the same random value there.",
     is_inbound_only=True,
 )

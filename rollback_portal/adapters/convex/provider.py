@@ -143,7 +143,7 @@ QUERY_CHECK = Check(
     "query",
     "Run a public query function",
     (
-        Parameter("function", "Function", help="users:getUserByClerkId"),
+        Parameter("function", "Function", help="In module:function format. For example, users:getUserByClerkId."),
         Parameter("args", "Arguments", kind="json", required=False),
         Parameter("equals", "Expected value", kind="json", required=False),
         Parameter("contains", "Value contains", required=False),

@@ -51,8 +51,20 @@ SCRIPT_PARAMETERS = (
     ),
     Parameter("copy", "Required safety copy", required=False, help="The name of a copy created by “copy_tables”."),
     Parameter("no_copy_reason", "Reason for no safety copy", required=False),
-    Parameter("statement_seconds", "Statement timeout (seconds)", kind="number", required=False, help="15"),
-    Parameter("lock_seconds", "Lock timeout (seconds)", kind="number", required=False, help="3"),
+    Parameter(
+        "statement_seconds",
+        "Statement timeout (seconds)",
+        kind="number",
+        required=False,
+        help="How long each statement may run. Defaults to 15.",
+    ),
+    Parameter(
+        "lock_seconds",
+        "Lock timeout (seconds)",
+        kind="number",
+        required=False,
+        help="How long a statement may wait for a lock. Defaults to 3.",
+    ),
 )  # fmt: skip
 VERIFICATION_PARAMETERS = (
     Parameter("verification_query", "Verification query", help="A read-only statement that returns a single value."),

@@ -82,7 +82,7 @@ FLUSH = Action(
 BACKUP = Action(
     name="backup",
     title="Back up the database",
-    parameters=(Parameter("name", "Backup name", help="pre-INC-42"),),
+    parameters=(Parameter("name", "Backup name", help="Letters, digits, “.”, “_” and “-”. For example, pre-INC-42."),),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Delete the backup in the Upstash console when it is no longer needed.",
