@@ -22,7 +22,7 @@ from apps.approvals.rules.procedures import Procedure, list_procedures
 from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_unreviewed_holdings
+from apps.approvals.voters.voters import get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
 
 UNREVIEWED_MESSAGE = "This role assignment or its permissions await review."
@@ -103,7 +103,7 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         procedure=query.procedure.slug if query.procedure else "",
         environment=query.environment,
         impacts=query.impacts | playbook_impacts,
-        otherwise=playbook_policy,  # competes with the organisation's rules
+        subject_policy=playbook_policy,
         targets=(ChangeTarget(ANY_ROLE),) if query.kind == START_KIND else (),
     )
 
@@ -159,7 +159,7 @@ class _CandidatePool:
             environment_id=environment.pk if environment else None,
             required_permission=self.permission,
         )
-        self.unreviewed = set(get_unreviewed_holdings(unsaved_request, ()).values_list("person_id", "role__slug"))
+        self.unreviewed = set(get_unreviewed_assignments(unsaved_request, ()).values_list("person_id", "role__slug"))
 
         relevant_roles = set(policy_decision.acknowledgement_roles)
         for roles_for_vote in expand_slots(policy_decision.required_approvers):

@@ -141,7 +141,7 @@ def _create_request(
         policy_name, {"any_of": roles, "needed": 1}, due_minutes=None, expires_minutes=EXPIRES_MINUTES, floor=True
     )
     policy_decision = evaluate_policy(
-        by.organisation_id, kind=REQUEST_KIND, otherwise=minimum_policy, required_permission=permission
+        by.organisation_id, kind=REQUEST_KIND, subject_policy=minimum_policy, required_permission=permission
     )
     policy_kwargs = policy_decision.as_request_kwargs()
     policy_kwargs["required_permission"] = permission  # also if one of the organisation's rules applies instead
@@ -156,7 +156,7 @@ def _create_request(
         requester=by,
         content=_build_content(change, binding),
         rule_reason=detail[:MAX_TEXT_LENGTH],
-        causes=change.involved_people,  # people with a conflict of interest, who cannot approve it alone
+        involvement_by_person=change.involved_people,  # they cannot approve it alone
         service=grant.service if grant else None,
         environment=grant.environment if grant else None,
         **policy_kwargs,

@@ -29,7 +29,7 @@ class JointApproval(OrganisationRow):
 class ApprovalRequest(OrganisationRow):
     """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
-    `involved` lists the people who triggered an automatic rollback request. Their approval counts only together with
+    The involved people are those who triggered an automatic rollback request. Their approval counts only together with
     that of an uninvolved person.
     """
 
@@ -57,14 +57,21 @@ class ApprovalRequest(OrganisationRow):
     requester = TenantForeignKey("accounts.Person", related_name="approval_requests")
     needs_confirmation = models.BooleanField(default=False, db_default=False)  # see requests/confirmation.py
     via_assistant = models.BooleanField(default=False, db_default=False)  # made through the MCP server
-    involved = ArrayField(models.UUIDField(), default=list, db_default=models.Value([], ArrayField(models.UUIDField())))
-    causes = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # person ID: how involved
+    involved_ids = ArrayField(
+        models.UUIDField(),
+        default=list,
+        db_default=models.Value([], ArrayField(models.UUIDField())),
+        db_column="involved",
+    )
+    involvement_by_person = models.JSONField(
+        default=dict, db_default=models.Value({}, models.JSONField()), db_column="causes"
+    )
     content_hash = models.CharField(max_length=64)
     rule = models.JSONField(default=dict)
     rule_reason = models.CharField(max_length=300, blank=True)
     losses = models.JSONField(default=list)
     risks = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # accepted like `losses`
-    confirm = models.CharField(max_length=100, blank=True)
+    confirmation_text = models.CharField(max_length=100, blank=True, db_column="confirm")
     state = models.CharField(max_length=12, default=ApprovalState.OPEN)
     requested_at = models.DateTimeField(db_column="asked_at")  # database clock, like `expires_at`
     due_at = models.DateTimeField(null=True)

@@ -34,7 +34,7 @@ def may_vote_in_chat(requests: Sequence[ApprovalRequest]) -> PermissionResult:
         return deny("Production changes must be approved in the portal.")
     if all(map(needs_no_approvers, requests)):
         return deny("No approval is required. Open the request in the portal to start it.")
-    if any(request.losses or request.confirm for request in requests):  # `confirm` is text that approvers must type
+    if any(request.losses or request.confirmation_text for request in requests):
         return deny("Data loss must be accepted in the portal.")
     if any(request.risks for request in requests):
         return deny("Risks must be accepted in the portal.")

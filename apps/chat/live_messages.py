@@ -22,7 +22,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import get_role_names, needs_no_approvers
 from apps.approvals.rules import describe_requirement
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.voters import get_eligible_assignments, list_open_slots
 from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons
 from apps.chat.models import LiveMessage, LiveMessageKind
@@ -320,7 +320,7 @@ def _list_pending_approver_handles(requests: Sequence[ApprovalRequest], connecti
         if not needed_roles:
             continue
         voter_ids = {vote.person_id for vote in request.votes.all()}
-        role_assignments = get_eligible_holdings(request, sorted(needed_roles))
+        role_assignments = get_eligible_assignments(request, sorted(needed_roles))
         eligible_ids = set(role_assignments.values_list("person_id", flat=True))
         pending_ids.update(eligible_ids - voter_ids)
     if not pending_ids:

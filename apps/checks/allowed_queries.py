@@ -18,7 +18,7 @@ def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: Ac
     queries = {query.strip() for query in provider.list_queries(call)}
     if not queries:
         return ""
-    if not permissions.may_ask(by, owner):
+    if not permissions.may_query(by, owner):
         return "The query was not run because you do not have permission to query databases manually."
     published_queries = {query.strip() for query in iter_published_strings(owner.organisation_id)}
     if queries.issubset(published_queries):

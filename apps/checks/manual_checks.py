@@ -26,7 +26,7 @@ def run_check(connection: Connection, *, by: Principal, check: str, parameters: 
     A database accepts only queries from published playbooks, because an arbitrary query could read every row. Raises
     ForbiddenError, ApplicationError, or InvalidInputError for an unknown check or invalid parameters.
     """
-    permissions.may_ask(by, connection).raise_if_denied()
+    permissions.may_query(by, connection).raise_if_denied()
     provider = require_provider(connection.provider)
     call = ActionCall(check, dict(parameters))
     if problems := provider.validate_check(call):

@@ -62,7 +62,7 @@ def run_monitoring_test(request: Request, slug: str, name: str | None = None) ->
 def run_provider_check(request: Request, connection_id: str) -> HttpResponse:
     """Run the posted check now. The request is recorded in the audit log; the result is not."""
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    permissions.may_ask(request.person, connection).raise_if_denied()
+    permissions.may_query(request.person, connection).raise_if_denied()
     provider = get_connection_provider(connection)
     form = bind_check_form(provider, request.POST)
     if form.is_valid():

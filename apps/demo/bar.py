@@ -12,7 +12,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.voters.voters import get_eligible_assignments, list_open_slots
 from apps.demo import access
 from apps.demo.scenarios import SCENARIOS
 from apps.rollbacks.models import Rollback
@@ -74,7 +74,7 @@ def build_actions(person: Person, team: dict[str, Person], path: str) -> PageAct
 
 
 def _list_missing_approver_ids(approval_request: ApprovalRequest) -> set[UUID]:
-    holdings = (get_eligible_holdings(approval_request, slot.roles) for slot in list_open_slots(approval_request))
+    holdings = (get_eligible_assignments(approval_request, slot.roles) for slot in list_open_slots(approval_request))
     eligible_ids = {assignment.person_id for assignments in holdings for assignment in assignments}
     return eligible_ids - {vote.person_id for vote in approval_request.votes.all()}
 

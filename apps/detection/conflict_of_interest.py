@@ -1,4 +1,4 @@
-"""Finds who could have caused an automatic proposal (`ApprovalRequest.involved`).
+"""Finds who could have caused an automatic proposal (`ApprovalRequest.involved_ids`).
 
 Their approval counts only together with that of a person who was not involved.
 """

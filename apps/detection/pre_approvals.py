@@ -112,7 +112,8 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             "monitoring_revision": watch.environment.monitoring_revision,
             "configuration": configuration_hash,
         },
-        causes=conflict_of_interest.find_watch_authors(watch),  # these people do not count as the second approver
+        # These people do not count as the second approver.
+        involvement_by_person=conflict_of_interest.find_watch_authors(watch),
         **build_request_options(evaluate_policy(watch)),
     )
     if reason := get_unsatisfiable_reason(approval_request, [slot.roles for slot in approval_request.slots.all()]):

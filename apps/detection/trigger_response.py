@@ -255,7 +255,7 @@ def _propose_rollback(
 
     try:
         with transaction.atomic():
-            rollback = proposals.propose(proposal_input, draft, causes=involved_people)
+            rollback = proposals.propose(proposal_input, draft, involvement_by_person=involved_people)
             if pre_approval and doubt:
                 record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=incident, because=doubt)
             elif pre_approval:

@@ -19,7 +19,7 @@ def may_check(person: Actor, connection: Connection) -> PermissionResult:
     return ALLOWED if may(person, OPERATE, connection) else may(person, ADMINISTER, connection)
 
 
-def may_ask(person: Actor, connection: OrganisationRow) -> PermissionResult:
+def may_query(person: Actor, connection: OrganisationRow) -> PermissionResult:
     """Require a dedicated permission, because query results can contain customer data."""
     return may(person, QUERY_DATABASES, connection)
 

@@ -175,7 +175,7 @@ def test_break_glass_is_limited_to_requester_environment_and_duration(enabled_te
 
 
 def test_break_glass_requires_reason_current_hash_and_accepted_losses(enabled_team: Any, kind: str) -> None:
-    approval_request = enabled_team.request_approval(losses=["Ten links"], confirm="portal")
+    approval_request = enabled_team.request_approval(losses=["Ten links"], confirmation_text="portal")
     valid_fields = {"accepts": ["Ten links"], "confirm": "portal"}
     for invalid_fields, error in (
         ({"reason": " "}, InvalidInputError),
@@ -304,7 +304,7 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     fields = {
         "content_hash": approval_request.content_hash,
         "accepts": approval_request.losses,
-        "confirm": approval_request.confirm,
+        "confirm": approval_request.confirmation_text,
     }
     bypass.start_without_approval(approval_request, by=scenario.rae, reason="All are on a plane", **fields)
     rollback.refresh_from_db()

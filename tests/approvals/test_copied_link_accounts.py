@@ -105,7 +105,7 @@ def test_accounts_that_trace_back_to_one_copier_are_paired(ada):
 
 def test_account_copied_by_an_involved_user_is_not_independent(ada):
     requester = PersonFactory(organisation=ada.organisation)
-    approval_request = request_from(requester, causes={str(ada.pk): "filed a user report"})
+    approval_request = request_from(requester, involvement_by_person={str(ada.pk): "filed a user report"})
     assert_cannot_approve(approval_request, add_by_link("ben", by=ada))
 
 

@@ -130,7 +130,7 @@ def test_approval_is_skipped_only_if_no_rule_requires_it(candidates: list[RuleCa
 def test_strictest_remaining_rule_wins(candidates: list[RuleCandidate]) -> None:
     decision = select_rule(candidates)
     assert decision is not None
-    assert all(rank_requirement(decision.winner) >= rank_requirement(candidate) for candidate in decision.less_strict)
+    assert all(rank_requirement(decision.winner) >= rank_requirement(candidate) for candidate in decision.outranked)
 
 
 @given(REQUIREMENTS, REQUIREMENTS, REQUIREMENTS)
@@ -219,13 +219,13 @@ def test_playbook_approvers_cannot_replace_restore_approver(team: Any, productio
     create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
     two_person_policy = SubjectPolicy("Two people, revision 1", {"all_of": ["founder", "client-success-lead"]})
     decision = evaluate_policy(
-        team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=two_person_policy
+        team, kind="rollback.start", environment=production, impacts=["restore"], subject_policy=two_person_policy
     )
     assert get_slots(decision) == [["cto"]]
     assert "“Two people, revision 1” is not sufficient for a restore" in decision.explanation
     cto_policy = SubjectPolicy("With the CTO, revision 1", {"all_of": ["founder", "cto"]})
     decision = evaluate_policy(
-        team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=cto_policy
+        team, kind="rollback.start", environment=production, impacts=["restore"], subject_policy=cto_policy
     )
     assert get_slots(decision) == [["founder"], ["cto"]]
 
@@ -249,7 +249,9 @@ def test_non_production_restore_needs_only_approve_permission(team: Any) -> None
 def test_destructive_production_change_needs_dedicated_permission(
     team: Any, production: Any, impacts: list[str], permission: str
 ) -> None:
-    decision = evaluate_policy(team, kind="rollback.start", environment=production, impacts=impacts, otherwise=PLAYBOOK)
+    decision = evaluate_policy(
+        team, kind="rollback.start", environment=production, impacts=impacts, subject_policy=PLAYBOOK
+    )
     assert decision.required_permission == permission
     staging = EnvironmentFactory(service=ServiceFactory(organisation=team), kind="staging")
     assert (
@@ -260,7 +262,11 @@ def test_destructive_production_change_needs_dedicated_permission(
 
 def test_destructive_production_change_always_needs_approval(team: Any, production: Any) -> None:
     decision = evaluate_policy(
-        team, kind="rollback.start", environment=production, impacts=["destructive"], otherwise=NO_APPROVAL_PLAYBOOK
+        team,
+        kind="rollback.start",
+        environment=production,
+        impacts=["destructive"],
+        subject_policy=NO_APPROVAL_PLAYBOOK,
     )
     assert decision.explanation.startswith("Client Success Lead, CTO")
     assert "required by “Destructive production changes require approval”" in decision.explanation
@@ -270,7 +276,7 @@ def test_production_restore_always_needs_approval(team: Any, production: Any) ->
     """Holds even without a restore rule; the privacy approver is not sufficient."""
     create_missing_rules(team, [PERSONAL_DATA_RULE])
     decision = evaluate_policy(
-        team, kind="rollback.start", environment=production, impacts=["restore"], otherwise=NO_APPROVAL_PLAYBOOK
+        team, kind="rollback.start", environment=production, impacts=["restore"], subject_policy=NO_APPROVAL_PLAYBOOK
     )
     assert (get_slots(decision), decision.required_permission) == ([["cto"]], "approve_restores")
     assert decision.explanation.startswith("CTO must approve: required by “Production restores require approval”")
@@ -286,7 +292,7 @@ def test_privacy_rule_adds_to_destructive_requirement(team: Any, production: Any
 
 
 def test_playbook_policy_applies_without_rules(team: Any) -> None:
-    decision = evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=PLAYBOOK)
+    decision = evaluate_policy(team, kind="rollback.start", severity="P1", subject_policy=PLAYBOOK)
     assert decision.explanation == (
         "Incident Commander or Technical Lead must approve: required by “Portal rollback, revision 3”."
     )
@@ -295,11 +301,11 @@ def test_playbook_policy_applies_without_rules(team: Any) -> None:
 
 def test_playbook_fallback_applies_only_without_rules(team: Any) -> None:
     fallback_policy = SubjectPolicy("Silent, revision 1", {"any_of": ["incident-commander"]}, fallback=True)
-    assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=fallback_policy)) == [
+    assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", subject_policy=fallback_policy)) == [
         ["incident-commander"]
     ]
     create_rule(team, "P1", severities=["P1"], required_approvers={"all_of": ["engineering-lead"]})
-    assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", otherwise=fallback_policy)) == [
+    assert get_slots(evaluate_policy(team, kind="rollback.start", severity="P1", subject_policy=fallback_policy)) == [
         ["engineering-lead"]
     ]
 
@@ -308,7 +314,7 @@ def test_playbook_without_approvals_does_not_override_rule(team: Any) -> None:
     create_rule(
         team, "P0 needs the commander", severities=["P0"], required_approvers={"all_of": ["incident-commander"]}
     )
-    decision = evaluate_policy(team, kind="rollback.start", severity="P0", otherwise=NO_APPROVAL_PLAYBOOK)
+    decision = evaluate_policy(team, kind="rollback.start", severity="P0", subject_policy=NO_APPROVAL_PLAYBOOK)
     assert get_slots(decision) == [["incident-commander"]]
 
 
@@ -361,7 +367,7 @@ def test_decision_uses_two_queries(team: Any, production: Any, django_assert_num
     for number in range(5):
         create_rule(team, f"Rule {number}", required_approvers={"all_of": ["cto"]})
     with django_assert_num_queries(2):
-        evaluate_policy(team, kind="rollback.start", severity="P0", environment=production, otherwise=PLAYBOOK)
+        evaluate_policy(team, kind="rollback.start", severity="P0", environment=production, subject_policy=PLAYBOOK)
 
 
 def test_kind_and_impact_names_fit_40_characters() -> None:
@@ -377,7 +383,11 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
     assert (
         get_slots(
             evaluate_policy(
-                team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, required_permission="operate"
+                team,
+                kind="rollback.adopt",
+                severity="P0",
+                subject_policy=two_person_policy,
+                required_permission="operate",
             )
         )
         != []
@@ -385,11 +395,11 @@ def test_minimum_requirement_can_be_raised_but_not_lowered(team: Any) -> None:
     # A stricter rule replaces the minimum, including its required permission, but only at P0.
     create_rule(team, "At P0 the CTO", severities=["P0"], required_approvers={"all_of": ["cto"]})
     decision = evaluate_policy(
-        team, kind="rollback.adopt", severity="P0", otherwise=two_person_policy, required_permission="operate"
+        team, kind="rollback.adopt", severity="P0", subject_policy=two_person_policy, required_permission="operate"
     )
     assert (get_slots(decision), decision.required_permission) == ([["cto"]], "approve")
     at_p1 = evaluate_policy(
-        team, kind="rollback.adopt", severity="P1", otherwise=two_person_policy, required_permission="operate"
+        team, kind="rollback.adopt", severity="P1", subject_policy=two_person_policy, required_permission="operate"
     )
     assert at_p1.required_permission == "operate"
 

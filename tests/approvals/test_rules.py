@@ -46,7 +46,7 @@ def open_request(team: Any, production: Any) -> ApprovalRequest:
     rae = PersonFactory(organisation=team, name="Rae", roles=["incident-commander"])
     playbook_policy = SubjectPolicy("Portal rollback, revision 1", {"any_of": ["technical-lead"]})
     policy_decision = evaluate_policy(
-        team, kind="rollback.start", severity="P1", environment=production, otherwise=playbook_policy
+        team, kind="rollback.start", severity="P1", environment=production, subject_policy=playbook_policy
     )
     return lifecycle.request_approval(
         organisation=team,

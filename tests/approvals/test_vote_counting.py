@@ -236,7 +236,7 @@ def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: A
         lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(required_permission="see"),
         lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(environment=None),
         lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(rule={}),
-        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(confirm="x"),
+        lambda: ApprovalRequest.objects.filter(pk=fully_voted_request.pk).update(confirmation_text="x"),
     ]
     for change in changes:
         with pytest.raises(DatabaseError) as exc_info, transaction.atomic():

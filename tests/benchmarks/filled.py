@@ -120,7 +120,9 @@ def finished_rollback(slug: str) -> Rollback:
         *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
     )
     approval_request = rollback.approval_request
-    ballot = Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm)
+    ballot = Ballot(
+        "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+    )
     for slot in rollback.approval_request.slots.all():
         voter = Person.objects.filter(organisation=organisation, roles__slug__in=slot.roles).exclude(pk=commander.pk)[0]
         lifecycle.vote_on_run(rollback, ballot, by=voter)

@@ -88,6 +88,11 @@ class Team:
         approval_request = rollback.approval_request
         lifecycle.vote_on_run(
             rollback,
-            Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+            Ballot(
+                "approve",
+                rollback.plan_hash,
+                accepts=approval_request.losses,
+                confirm=approval_request.confirmation_text,
+            ),
             by=self.ava,
         )

@@ -40,7 +40,7 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     assert "--accept 'Share links made since then stop opening.'" in stderr
     # The playbook needs a founder (Ava) and a client success lead (Cleo).
     losses = [arg for loss in rollback.approval_request.losses for arg in ("--accept", loss)]
-    accept_args = (*losses, "--confirm", rollback.approval_request.confirm)
+    accept_args = (*losses, "--confirm", rollback.approval_request.confirmation_text)
     code, stdout, _ = run_cli(scenario.ava, "approve", *accept_args)
     assert (code, "1 of 2 approvals, waiting for client-success-lead" in stdout) == (0, True)
     code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")

@@ -9,7 +9,6 @@ EXEMPT_NAMES: dict[str, set[str]] = {
     "apps/approvals/rules/evaluation.py": {"because"},
     "apps/rollbacks/planning/plan_types.py": {"because"},
     "apps/rollbacks/planning/schema_compatibility.py": {"because"},
-    "apps/timeline/anchors/webhooks.py": {"trouble"},
     # API schemas and fields.
     "apps/approvals/api/schemas.py": {"given"},
     "rollback_portal/client/resources.py": {"given"},

@@ -60,7 +60,7 @@ def prepare(scenario, playbook=NO_APPROVAL_PLAYBOOK, **options):
 
 def approve(rollback, person):
     request = rollback.approval_request
-    ballot = Ballot("approve", rollback.plan_hash, accepts=list_statements(request), confirm=request.confirm)
+    ballot = Ballot("approve", rollback.plan_hash, accepts=list_statements(request), confirm=request.confirmation_text)
     lifecycle.vote_on_run(rollback, ballot, by=person)
     rollback.refresh_from_db()
     return rollback

@@ -137,7 +137,7 @@ def test_rename_neither_escapes_nor_captures_a_playbook(production: Environment,
 
 
 def test_typed_confirmation_accepts_the_old_and_the_new_slug(renamed: Environment) -> None:
-    approval_request = ApprovalRequest(environment=renamed, confirm="portal")
+    approval_request = ApprovalRequest(environment=renamed, confirmation_text="portal")
 
     for slug in ("portal", "Shop"):
         require_acceptance(approval_request, [], slug)

@@ -64,7 +64,7 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
     with pytest.raises(DatabaseError, match="a user who was not involved"), transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted")
     with pytest.raises(DatabaseError, match="involved in an approval request cannot be changed"), transaction.atomic():
-        ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(involved=[])
+        ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(involved_ids=[])
 
     # An uninvolved founder can approve.
     other = PersonFactory(organisation=calm_scenario.organisation, name="Otto", roles=["founder"])

@@ -66,7 +66,7 @@ def test_old_and_reverted_change_falls_back_to_approval(calm_scenario, watch, ca
     rollback = Rollback.objects.get()
     assert rollback.state == "awaiting_approval"
     assert Event.objects.get(kind=events.AUTO_START_DENIED.name).details["because"]
-    assert (editor.pk in rollback.approval_request.involved) is (cause == "verification")  # reports read no setting
+    assert (editor.pk in rollback.approval_request.involved_ids) is (cause == "verification")  # reports read no setting
 
 
 def test_rollback_is_still_proposed_if_the_editor_is_the_only_approver(calm_scenario):

@@ -118,7 +118,7 @@ class Portal:
             decision="approve",
             plan_hash=run.plan_hash,
             accepts=list_statements(run.approval_request),
-            confirm=run.approval_request.confirm,
+            confirm=run.approval_request.confirmation_text,
         )
         return self._finish(run)
 

@@ -103,7 +103,12 @@ class Scenario:
         approval_request = rollback.approval_request
         lifecycle.vote_on_run(
             rollback,
-            Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+            Ballot(
+                "approve",
+                rollback.plan_hash,
+                accepts=approval_request.losses,
+                confirm=approval_request.confirmation_text,
+            ),
             by=self.rae,
         )
         rollback.refresh_from_db()
@@ -119,7 +124,7 @@ class Scenario:
                     "approve",
                     rollback.plan_hash,
                     accepts=list_statements(rollback.approval_request),
-                    confirm=rollback.approval_request.confirm,
+                    confirm=rollback.approval_request.confirmation_text,
                 ),
                 by=person,
             )

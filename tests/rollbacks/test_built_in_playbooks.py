@@ -150,7 +150,7 @@ def approve_all(approval_request: ApprovalRequest) -> None:
                 "approve",
                 approval_request.content_hash,
                 accepts=approval_request.losses,
-                confirm=approval_request.confirm,
+                confirm=approval_request.confirmation_text,
             ),
             by=next(voter for voter in voters if voter != approval_request.requester),
         )
@@ -162,7 +162,9 @@ def start_as_requester(rollback: Rollback) -> None:
     approval_request = rollback.approval_request
     run_lifecycle.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+        Ballot(
+            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+        ),
         by=approval_request.requester,
     )
 

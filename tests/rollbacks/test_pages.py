@@ -52,7 +52,7 @@ def submit_vote(browser: Client, rollback: Rollback, **overrides: Any) -> Any:
         "decision": "approve",
         "plan_hash": rollback.plan_hash,
         "accepts": rollback.approval_request.losses,
-        "confirm": rollback.approval_request.confirm,
+        "confirm": rollback.approval_request.confirmation_text,
     }
     return browser.post(rollback_url(rollback, "approval/"), {**form_data, **overrides})
 

@@ -128,7 +128,7 @@ def approve_instant_rollback(scenario: Scenario) -> Rollback:
     request = rollback.approval_request
     rollbacks.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=request.losses, confirm=request.confirm),
+        Ballot("approve", rollback.plan_hash, accepts=request.losses, confirm=request.confirmation_text),
         by=scenario.ava,
     )
     return rollback

@@ -75,8 +75,9 @@ def test_failed_delivery_is_logged_stored_and_retried(
     with caplog.at_level(logging.WARNING, "apps.timeline"):
         assert deliver_anchors() == deliver_anchors() == 0
     status = webhooks.load_state(webhook.url)
-    # `trouble` is the last delivery error, or an empty string.
-    assert "returned HTTP 503" in status.trouble
+    assert "returned HTTP 503" in status.error
+    stored = json.loads(webhooks._get_state_path(webhook.url).read_text())
+    assert set(stored) == {"host", "offset", "digest", "taken_at", "trouble", "since"}
     assert status.offset < settings.ANCHOR_FILE.stat().st_size
     # The repeated failure is logged once, and the secret part of the URL is never logged or stored.
     assert caplog.text.count("returned HTTP 503") == 1
@@ -84,7 +85,7 @@ def test_failed_delivery_is_logged_stored_and_retried(
     webhook.status = 204
     assert deliver_anchors() == 2
     assert webhook.bodies[-2:] == settings.ANCHOR_FILE.read_bytes().splitlines()[-2:]
-    assert webhooks.load_state(webhook.url).trouble == ""
+    assert webhooks.load_state(webhook.url).error == ""
     assert webhooks.load_state(webhook.url).offset == settings.ANCHOR_FILE.stat().st_size
 
 
@@ -95,8 +96,7 @@ def test_private_webhook_url_is_not_called(
     write_anchors(audited_org, 1)
     assert deliver_anchors() == 0
     assert webhook.bodies == []
-    # `trouble` is the last delivery error.
-    assert "is not a public host" in webhooks.load_state(webhook.url).trouble
+    assert "is not a public host" in webhooks.load_state(webhook.url).error
 
 
 def test_unreachable_webhook_does_not_block_others(
@@ -109,8 +109,7 @@ def test_unreachable_webhook_does_not_block_others(
     write_anchors(audited_org, 2)
     assert deliver_anchors() == 2
     assert len(webhook.bodies) == 2
-    # `trouble` is the last delivery error.
-    assert "Could not connect to" in webhooks.load_state(unreachable_url).trouble
+    assert "Could not connect to" in webhooks.load_state(unreachable_url).error
 
 
 def test_rotated_anchor_file_is_delivered_from_the_start(

@@ -168,7 +168,7 @@ class ApprovalRequestResponse(ApprovalStatus):
             title=approval_request.decision_title,
             plan_hash=approval_request.decision_hash,  # differs from `content_hash` if requests are approved jointly
             requester=approval_request.requester.email,
-            confirm=approval_request.confirm,  # the text that an approver must type, if any
+            confirm=approval_request.confirmation_text,
             facts=[ApprovalFact.model_validate(fact) for fact in get_facts(approval_request)],
             facts_complete=not has_section(approval_request),
             html_url=settings.BASE_URL + approval_request.url,

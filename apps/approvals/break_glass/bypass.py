@@ -19,7 +19,7 @@ from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.approvals.voters.voters import get_eligible_assignments, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
 from rollback_portal.text import join_names
@@ -114,6 +114,6 @@ def _list_bypassed_holders(approval_request: ApprovalRequest) -> list[RoleAssign
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
     assignments: list[RoleAssignment] = []
     for missing_vote in list_open_slots(approval_request):
-        eligible_assignments = get_eligible_holdings(approval_request, missing_vote.roles)
+        eligible_assignments = get_eligible_assignments(approval_request, missing_vote.roles)
         assignments.extend(eligible_assignments.select_related("person", "role"))
     return [assignment for assignment in assignments if assignment.person_id not in voter_ids]

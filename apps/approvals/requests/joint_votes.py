@@ -51,9 +51,9 @@ class VoteScope:
         return list(dict.fromkeys(risk for approval_request in self.requests for risk in approval_request.risks))
 
     @property
-    def confirm(self) -> str:
+    def confirmation_text(self) -> str:
         """The service names that the person must type, or ""."""
-        names = {approval_request.confirm for approval_request in self.requests if approval_request.confirm}
+        names = {request.confirmation_text for request in self.requests if request.confirmation_text}
         return ", ".join(sorted(names))
 
 

@@ -33,7 +33,7 @@ from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import list_substitute_ids
-from apps.approvals.voters.voters import get_eligible_holdings
+from apps.approvals.voters.voters import get_eligible_assignments
 from apps.core.clock import database_now
 from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
 
@@ -63,7 +63,7 @@ def request_approval(
     incident: models.Model | UUID | None = None,
     losses: Sequence[str] = (),
     risks: Sequence[str] = (),
-    confirm: str = "",
+    confirmation_text: str = "",
     rule_reason: str = "",
     service: models.Model | UUID | None = None,
     environment: Any = None,
@@ -73,7 +73,7 @@ def request_approval(
     acknowledgement_minutes: float = 60,
     by: Person | System | None = None,
     waits: bool = False,
-    causes: Mapping[str, str] | None = None,
+    involvement_by_person: Mapping[str, str] | None = None,
     joint: JointApproval | None = None,
     via_assistant: bool = False,
 ) -> ApprovalRequest:
@@ -86,9 +86,9 @@ def request_approval(
     - Voters need `required_permission` in `environment`, in its service or organisation-wide. Without a scope, only
       organisation-wide permissions count.
     - `waits` keeps a request that requires no votes open until a person starts it.
-    - Approvers must accept each of `losses` and `risks`, and type the text in `confirm` if it is set.
+    - Approvers must accept each of `losses` and `risks`, and type `confirmation_text` if it is set.
     - `by` is the actor if the request is made on the requester's behalf. `url` defaults to the request's own page.
-    - `causes` maps the IDs of involved people to their involvement, such as “reported it”.
+    - `involvement_by_person` maps the IDs of involved people to their involvement, such as “reported it”.
     - `joint` is a group of requests that are approved or rejected together. It requires `waits`.
     - `via_assistant` marks a request that the requester's AI assistant made. It implies `waits`.
     """
@@ -107,13 +107,13 @@ def request_approval(
         joint=joint,
         via_assistant=via_assistant,
         requester=requester,
-        causes=dict(causes or {}),
+        involvement_by_person=dict(involvement_by_person or {}),
         content_hash=hash_content(content),
         rule=dict(rule),
         rule_reason=rule_reason,
         losses=list(losses),
         risks=list(risks),
-        confirm=confirm,
+        confirmation_text=confirmation_text,
         state=ApprovalState.OPEN if is_open else ApprovalState.GRANTED,
         due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
         requested_at=now,
@@ -140,7 +140,7 @@ def _insert_with_slots(
     required_vote_count = len(slot_roles)
     approval_request.needs_confirmation = approval_request.via_assistant and required_vote_count < 2
     approval_request.url = approval_request.url or reverse("approvals:detail", args=[approval_request.pk])
-    approval_request.involved = [UUID(person_id) for person_id in approval_request.causes]
+    approval_request.involved_ids = [UUID(person_id) for person_id in approval_request.involvement_by_person]
     if approval_request.state == ApprovalState.GRANTED:
         approval_request.decided_at = approval_request.requested_at
     approval_request.save(force_insert=True)
@@ -169,7 +169,7 @@ def _assign_substitutes(approval_request: ApprovalRequest, slots: Sequence[Appro
     substitutes_per_slot = list_substitute_ids(approval_request, [slot.roles for slot in slots])
     if not any(substitutes_per_slot):
         return
-    role_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+    role_assignments = get_eligible_assignments(approval_request)
     staffed_roles = set(role_assignments.values_list("role__slug", flat=True))
     for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
         if substitute_ids:

@@ -13,7 +13,7 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission, get_unreviewed_holdings
+from apps.approvals.voters.voters import get_eligible_assignments, get_roles_with_permission, get_unreviewed_assignments
 from apps.people.users import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
 from rollback_portal.text import join_names
 
@@ -40,7 +40,7 @@ def _list_viable_requesters(approval_requests: Sequence[ApprovalRequest], permis
     """Name a few other holders of `permission` whose own requests would leave enough approvers."""
     permission_request = copy(approval_requests[0])
     permission_request.required_permission = permission
-    names = dict(get_eligible_holdings(permission_request, roles=()).values_list("person_id", "person__name"))
+    names = dict(get_eligible_assignments(permission_request).values_list("person_id", "person__name"))
     blocked_ids: set[UUID] = set()
     for approval_request in approval_requests:
         open_request = copy(approval_request)
@@ -83,7 +83,7 @@ def get_unsatisfiable_reason(
 
 def list_unreviewed_approvers(approval_request: ApprovalRequest, roles: Sequence[str]) -> list[str]:
     """Return the names of the members of `roles` who cannot vote only because their role awaits review."""
-    return sorted(set(get_unreviewed_holdings(approval_request, roles).values_list("person__name", flat=True)))
+    return sorted(set(get_unreviewed_assignments(approval_request, roles).values_list("person__name", flat=True)))
 
 
 def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
@@ -96,7 +96,7 @@ def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Se
 
 
 def _list_candidate_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
-    role_assignments = get_eligible_holdings(approval_request, roles=())  # of all roles that may vote
+    role_assignments = get_eligible_assignments(approval_request)
     holders = list(role_assignments.values_list("role__slug", "person_id"))
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles)
     eligible_ids = []
@@ -142,7 +142,7 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             f"{role_label} must approve this request. You are the only user with that role, and you cannot "
             "approve your own request."
         )
-    if other_holder_ids.issubset(approval_request.involved):
+    if other_holder_ids.issubset(approval_request.involved_ids):
         return f"{role_label} must approve this request, but every other user with that role is involved in it."
     duplicate_ids = _get_duplicate_ids(approval_request, approval_request.requester_id)
     if other_holder_ids.issubset(duplicate_ids):
@@ -170,7 +170,7 @@ def _suggest_remedy(approval_request: ApprovalRequest) -> str:
     """Name the administrators who can assign the role, and existing approvers who could receive it."""
     people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by("name")
     administrators = people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
-    approver_assignments = get_eligible_holdings(approval_request, roles=())  # no role filter
+    approver_assignments = get_eligible_assignments(approval_request)
     approver_ids = approver_assignments.values("person_id")
     existing_approvers = people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"

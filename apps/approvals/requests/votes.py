@@ -127,7 +127,7 @@ class AcceptanceTerms(Protocol):
     def risks(self) -> Sequence[str]: ...
 
     @property
-    def confirm(self) -> str: ...
+    def confirmation_text(self) -> str: ...
 
 
 def list_statements(terms: AcceptanceTerms) -> list[str]:
@@ -137,7 +137,7 @@ def list_statements(terms: AcceptanceTerms) -> list[str]:
 
 def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
     """Return True if the approver typed the expected service slug, or another slug of the same renamed service."""
-    expected_slug = terms.confirm
+    expected_slug = terms.confirmation_text
     if typed_slug == expected_slug.casefold():
         return True
     if not isinstance(terms, ApprovalRequest):  # other terms have no service to look up
@@ -152,7 +152,7 @@ def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
 def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_name: str) -> None:
     """Raise InvalidInputError unless the approver accepted every data loss and risk, and confirmed the service name.
 
-    `terms.confirm` is the service name that they must type, or "" if no confirmation is required.
+    `terms.confirmation_text` is the service name that they must type, or "" if no confirmation is required.
     """
     unaccepted = [statement for statement in list_statements(terms) if statement not in accepts]
     if unaccepted:
@@ -163,13 +163,13 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_nam
             field="accepts",
             required=unaccepted,
             risks=[statement for statement in unaccepted if statement not in terms.losses],
-            confirm=terms.confirm,
+            confirm=terms.confirmation_text,
         )
-    if terms.confirm and not _is_confirmed(terms, typed_name.strip().casefold()):
+    if terms.confirmation_text and not _is_confirmed(terms, typed_name.strip().casefold()):
         raise InvalidInputError(
-            f"Type the service name, {terms.confirm}, to approve.",
+            f"Type the service name, {terms.confirmation_text}, to approve.",
             field="confirm",
-            confirm=terms.confirm,
+            confirm=terms.confirmation_text,
         )
 
 

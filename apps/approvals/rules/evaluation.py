@@ -173,7 +173,7 @@ def evaluate_policy(
     procedure: str = "",
     environment: EnvironmentLike | None = None,
     impacts: Iterable[str] = (),
-    otherwise: SubjectPolicy | None = None,
+    subject_policy: SubjectPolicy | None = None,
     environments: Sequence[EnvironmentLike] = (),
     required_permission: str = APPROVE,
     targets: tuple[ChangeTarget, ...] = (),
@@ -182,7 +182,7 @@ def evaluate_policy(
 
     - `procedure` is a playbook slug, and `impacts` are keys of `IMPACTS`.
     - Pass the target as `environment`, or several targets as `environments`.
-    - `otherwise` is the policy declared by what is being approved, such as a playbook. It competes with the
+    - `subject_policy` is the policy declared by what is being approved, such as a playbook. It competes with the
       organisation's rules, and if it wins, voters need `required_permission`.
 
     If no rule or policy applies, no approval is needed.
@@ -195,7 +195,7 @@ def evaluate_policy(
     situation = Situation(
         kind, severity, procedure, tuple(scopes), frozenset(impacts), required_permission, targets=targets
     )
-    return evaluate_situation(organisation_id, situation, otherwise)
+    return evaluate_situation(organisation_id, situation, subject_policy)
 
 
 def evaluate_situation(

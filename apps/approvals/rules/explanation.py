@@ -27,7 +27,7 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
         clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} is not sufficient for a restore")
     for additive_rule in selection.additive_rules:  # these add approvers on top of the winner's
         clauses.append(_describe_extra_approvers(additive_rule, names_by_role))
-    clauses += _compare_strictness(selection.winner, selection.less_strict)
+    clauses += _compare_strictness(selection.winner, selection.outranked)
     return "; ".join(clauses) + "."
 
 

@@ -45,8 +45,7 @@ def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) ->
     assert selection is not None
     winner = rule_a if selection.winner.rule_id == str(rule_a.pk) else rule_b
     winner_strictness = rank_requirement(selection.winner)
-    # Despite its name, `less_strict` also holds an equally strict rule that lost the tie-break.
-    is_tie = any(rank_requirement(loser) == winner_strictness for loser in selection.less_strict)
+    is_tie = any(rank_requirement(loser) == winner_strictness for loser in selection.outranked)
     return Overlap(rule_a, rule_b, winner, is_tie)
 
 

@@ -71,7 +71,7 @@ class RuleSelection:
     winner: RuleCandidate
     overridden: tuple[RuleCandidate, ...] = ()
     insufficient_for_restore: tuple[RuleCandidate, ...] = ()
-    less_strict: tuple[RuleCandidate, ...] = ()
+    outranked: tuple[RuleCandidate, ...] = ()
     additive_rules: tuple[RuleCandidate, ...] = ()
     retained: RuleCandidate | None = None
 
@@ -101,8 +101,7 @@ class RuleSelection:
         """Every matching rule: first those whose approvers are required, then those that lost to another rule."""
         retained = [self.retained] if self.retained else []
         enforced = (self.winner, *retained, *self.additive_rules)
-        outranked = (*self.less_strict, *self.insufficient_for_restore, *self.overridden)
-        return (*enforced, *outranked)
+        return (*enforced, *self.outranked, *self.insufficient_for_restore, *self.overridden)
 
 
 class RequirementRank(NamedTuple):
@@ -150,8 +149,8 @@ def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
 
     # The winner needs no approval but the additive rules do, so the strictest of them replaces it.
     strictest_additive, *other_additive = _sort_strictest_first(additive_rules)
-    less_strict = _sort_strictest_first([selection.winner, *selection.less_strict])
-    return replace(selection, winner=strictest_additive, less_strict=less_strict, additive_rules=tuple(other_additive))
+    outranked = _sort_strictest_first([selection.winner, *selection.outranked])
+    return replace(selection, winner=strictest_additive, outranked=outranked, additive_rules=tuple(other_additive))
 
 
 def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
@@ -168,12 +167,12 @@ def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
 
     winner = max(contenders, key=strictness_key)
     retained = _find_retained_rule(winner, contenders)  # a runner-up whose approvers are required too, if any
-    less_strict = [rule for rule in contenders if rule not in (winner, retained)]
+    outranked = [rule for rule in contenders if rule not in (winner, retained)]
     return RuleSelection(
         winner=winner,
         overridden=_sort_strictest_first(overridden),
         insufficient_for_restore=_sort_strictest_first(insufficient),
-        less_strict=_sort_strictest_first(less_strict),
+        outranked=_sort_strictest_first(outranked),
         retained=retained,
     )
 

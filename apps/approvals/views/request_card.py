@@ -21,7 +21,7 @@ from apps.approvals.rules.slots import expand_slots, join_role_names
 from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
-from apps.approvals.voters.voters import get_eligible_holdings
+from apps.approvals.voters.voters import get_eligible_assignments
 from rollback_portal.text import join_names
 
 CARD_PREFETCHES = (
@@ -144,7 +144,7 @@ def _get_eligible_voters(
     holders: dict[str, list[RoleHolder]] = defaultdict(list)
     if not role_slugs:
         return holders
-    assignments = get_eligible_holdings(approval_request, sorted(role_slugs)).order_by("person__name")
+    assignments = get_eligible_assignments(approval_request, sorted(role_slugs)).order_by("person__name")
     for role, person_id, name in assignments.values_list("role__slug", "person_id", "person__name"):
         holders[role].append(RoleHolder(person_id, name))
     return holders

@@ -62,18 +62,18 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
         return describe_missing_confirmation(approval_request)
     approver_ids = _list_approver_ids(approval_request)
     duplicate_pairs = get_cached_duplicates(person)  # pairs of account IDs in the person's organisation
-    participant_ids = {approval_request.requester_id, person.pk, *approver_ids, *approval_request.involved}
+    participant_ids = {approval_request.requester_id, person.pk, *approver_ids, *approval_request.involved_ids}
 
     def is_independent(person_id: UUID) -> bool:
         is_duplicate = any((person_id, other_id) in duplicate_pairs for other_id in participant_ids)
-        return not is_duplicate and person_id not in approval_request.involved
+        return not is_duplicate and person_id not in approval_request.involved_ids
 
     if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
 
     # No approver is independent, so `person` either caused the request or may be a duplicate of a participant.
-    if person.pk in approval_request.involved:
-        involvement = approval_request.causes[str(person.pk)]  # such as "reported it"
+    if person.pk in approval_request.involved_ids:
+        involvement = approval_request.involvement_by_person[str(person.pk)]  # such as "reported it"
         return f"You {involvement}, so another user must approve."
     duplicate_id = next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs)
     return _format_duplicate_account_reason(approval_request, duplicate_id, person)
@@ -91,8 +91,7 @@ def _format_duplicate_account_reason(approval_request: ApprovalRequest, other_id
     if other_id == approval_request.requester_id:
         action_text = "submitted this request"
     else:
-        # `causes` says what each person did to trigger the request. Any other participant is an approver.
-        action_text = approval_request.causes.get(str(other_id), "approved this request")
+        action_text = approval_request.involvement_by_person.get(str(other_id), "approved this request")
     shared_trait = get_cached_duplicates(person)[person.pk, other_person.pk]
     return (
         f"{other_person.name} ({other_person.email}) {action_text} and may be a duplicate of your account: "
@@ -106,7 +105,7 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
     Those who caused the request come first, followed by suspected duplicate accounts.
     """
     duplicates = _list_suspected_duplicates(approval_request)
-    person_ids = set(approval_request.involved)
+    person_ids = set(approval_request.involved_ids)
     for duplicate in duplicates:
         person_ids |= {duplicate.person_id, duplicate.other_id}
     if not person_ids:
@@ -116,9 +115,11 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
     ).select_related("user")
     people_by_id = {person.pk: person for person in queryset.order_by("name")}
     involved = [
-        InvolvedPerson(email=person.email, name=person.name, involvement=approval_request.causes[str(person.pk)])
+        InvolvedPerson(
+            email=person.email, name=person.name, involvement=approval_request.involvement_by_person[str(person.pk)]
+        )
         for person in people_by_id.values()
-        if person.pk in approval_request.involved
+        if person.pk in approval_request.involved_ids
     ]
     for duplicate in duplicates:
         person = people_by_id[duplicate.person_id]
@@ -133,7 +134,7 @@ def format_involvement(approval_request: ApprovalRequest) -> str:
     """Return a notice about the people who may not be independent of the request or its requester, or ""."""
     # The list has the people who caused the request (initiators), followed by suspected duplicate accounts.
     involved_people = list_involved_people(approval_request)
-    initiator_count = len(approval_request.involved)
+    initiator_count = len(approval_request.involved_ids)
     initiators = involved_people[:initiator_count]
     duplicates = involved_people[initiator_count:]
 

@@ -11,7 +11,7 @@ from django.db.models import Q
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules.slots import ApprovalRequirement, expand_slots
-from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
+from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_assignments, list_open_slots
 from apps.core.exceptions import ApplicationError
 
 
@@ -64,7 +64,7 @@ def choose_slot(
 def _list_other_eligible_people(voter: Voter, approval_request: ApprovalRequest) -> dict[UUID, list[UUID]]:
     """Map the ID of each vote that is still needed (a slot) to the other people who could cast it."""
     earlier_voter_ids = {vote.person_id for vote in approval_request.votes.all()}
-    assignments = get_eligible_holdings(approval_request, roles=())  # no roles means every eligible role
+    assignments = get_eligible_assignments(approval_request)
     other_assignments = assignments.exclude(person__in={voter.person.pk, *earlier_voter_ids})
     holders = list(other_assignments.values_list("role__slug", "person_id"))
     eligible_by_slot = {}

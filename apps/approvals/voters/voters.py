@@ -122,7 +122,7 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
     return [slot for slot in approval_request.slots.all() if slot.pk not in filled_slot_ids]
 
 
-def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
+def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[str] = ()) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request."""
     assignments = RoleAssignment.objects.filter(
         _has_approved_grant(approval_request),
@@ -138,13 +138,13 @@ def get_eligible_holdings(approval_request: ApprovalRequest, roles: Sequence[str
     assignments = assignments.exclude(person_id=approval_request.requester_id)
     assignments = assignments.exclude(person_id__in=requester_duplicates)
     # Likewise, someone who triggered an automatic rollback cannot be its only approver. Each slot is one required vote.
-    triggered_by = approval_request.involved
+    triggered_by = approval_request.involved_ids
     if triggered_by and len(approval_request.slots.all()) == 1:
         assignments = assignments.exclude(person__in=triggered_by)
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
 
 
-def get_unreviewed_holdings(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
+def get_unreviewed_assignments(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) whose holders could vote if they were in the baseline."""
     assignments = RoleAssignment.objects.filter(
         ~_has_approved_grant(approval_request),

@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.states import ApprovalState
-from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings, list_open_slots
+from apps.approvals.voters import find_unfillable_slots, get_eligible_assignments, list_open_slots
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.notifications.scoped_channels import list_connections
@@ -52,7 +52,7 @@ def get_pending_approvers(
         roles = sorted({role for allowed_roles in roles_per_vote for role in allowed_roles})
 
     voter_ids = {vote.person_id for vote in approval_request.votes.all()}
-    role_assignments = get_eligible_holdings(approval_request, roles)
+    role_assignments = get_eligible_assignments(approval_request, roles)
     assignments = role_assignments.exclude(person__in=voter_ids).order_by("person__name")
     roles_by_person: dict[Person, frozenset[str]] = {}
     for assignment in assignments.select_related("role", "person__user", "person__organisation"):

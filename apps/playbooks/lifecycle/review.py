@@ -38,7 +38,7 @@ from apps.approvals.rules import (
 )
 from apps.approvals.states import ApprovalState
 from apps.approvals.views import MAX_LISTED_ROLES, build_preview_card
-from apps.approvals.voters import get_eligible_holdings, list_open_slots, require_other_approver
+from apps.approvals.voters import get_eligible_assignments, list_open_slots, require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.playbooks.definition.weaker_approvals import find_weakening
 from apps.playbooks.library import get_definition
@@ -69,7 +69,7 @@ class OpenReview:
         accepted_roles = [role for approval in missing_approvals for role in approval.roles]
         role_filter = [] if accepts_any_role else accepted_roles  # an empty list matches every role
         voter_ids = [vote.person_id for vote in self.approval_request.votes.all()]
-        role_assignments = get_eligible_holdings(self.approval_request, role_filter).exclude(person__in=voter_ids)
+        role_assignments = get_eligible_assignments(self.approval_request, role_filter).exclude(person__in=voter_ids)
         return sorted(set(role_assignments.values_list("person__name", flat=True)))
 
 
@@ -149,7 +149,7 @@ def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by:
         playbook.organisation_id,
         kind=APPROVAL_KIND,
         procedure=playbook.slug,
-        otherwise=playbook_rule,
+        subject_policy=playbook_rule,
         required_permission=SEE_INTERNAL,
     )
 

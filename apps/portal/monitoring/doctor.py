@@ -400,13 +400,14 @@ def _check_anchor_webhooks() -> Iterator[Finding]:
     """Report on each webhook that receives the audit log's anchors (its latest hashes) for safekeeping."""
     for url in settings.ANCHOR_WEBHOOKS:
         state = webhooks.load_state(url)
-        if last_error := state.trouble:
+        if state.error:
             yield Finding(
                 WARNING,
-                f"Anchor webhook delivery has been failing since {state.since}: {last_error} Delivery will be retried.",
+                f"Anchor webhook delivery has been failing since {state.failing_since}: {state.error} "
+                "Delivery will be retried.",
             )
-        elif delivered_at := state.taken_at:
-            yield Finding(OK, f"Latest anchors delivered to {state.host} at {delivered_at}.")
+        elif state.delivered_at:
+            yield Finding(OK, f"Latest anchors delivered to {state.host} at {state.delivered_at}.")
 
 
 def _check_encryption_keys() -> Iterator[Finding]:

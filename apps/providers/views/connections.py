@@ -208,7 +208,7 @@ def build_detail_context(
         "check_forms": build_check_forms(get_connection_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
         "may_check": permissions.may_check(request.person, connection),  # test the connection itself
-        "may_run_checks": permissions.may_ask(request.person, connection),  # query data through it
+        "may_run_checks": permissions.may_query(request.person, connection),
     }
 
 

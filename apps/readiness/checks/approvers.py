@@ -29,7 +29,7 @@ from apps.approvals.rules import (
     get_participants,
     get_people_with_login,
 )
-from apps.approvals.voters import find_unfillable_slots, get_eligible_holdings
+from apps.approvals.voters import find_unfillable_slots, get_eligible_assignments
 from apps.communications.approvals import find_unreachable_approvers
 from apps.incidents.models import Incident
 from apps.readiness.context import CheckContext
@@ -113,7 +113,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 def _get_proposer_ids(context: CheckContext) -> set[UUID]:
     """Return who may propose a rollback here, by listing the eligible voters of an unsaved PROPOSE request."""
     request = build_unsaved_request(context.environment, context.requester, PROPOSE)
-    return set(get_eligible_holdings(request, roles=()).values_list("person_id", flat=True))
+    return set(get_eligible_assignments(request).values_list("person_id", flat=True))
 
 
 def _get_start_policy(context: CheckContext) -> PolicyDecision:

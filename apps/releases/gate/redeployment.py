@@ -292,5 +292,5 @@ def _evaluate_policy(environment: Environment) -> PolicyDecision:
         floor=True,  # the organisation's rules can tighten this policy, but not relax it
     )
     return evaluate_policy(
-        environment.organisation_id, kind=APPROVAL_KIND, environment=environment, otherwise=minimum_policy
+        environment.organisation_id, kind=APPROVAL_KIND, environment=environment, subject_policy=minimum_policy
     )

@@ -173,7 +173,7 @@ def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalReques
         environment=run.environment,
         losses=list_step_losses(spec),
         risks=spec.get("risks", ()),
-        confirm=run.service.slug if is_irreversible(spec) else "",  # the text that approvers must type
+        confirmation_text=run.service.slug if is_irreversible(spec) else "",
         rule_reason=requirement["because"][:300],
     )
 

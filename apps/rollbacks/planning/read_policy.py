@@ -15,7 +15,7 @@ from apps.checks.manual_checks import record_check_request
 from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition, Input, InputKind, iter_nested_names
 from apps.providers.models import Connection
-from apps.providers.permissions import may_ask
+from apps.providers.permissions import may_query
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.provider_state import PartReading
 from rollback_portal.sdk.contract import ActionCall, Provider
@@ -88,12 +88,12 @@ class ReadPolicy:
         return ""
 
     def _authorise_directed_read(self, reading: PartReading) -> None:
-        if not may_ask(self.requester, self._get_connection(reading.spec)):
+        if not may_query(self.requester, self._get_connection(reading.spec)):
             reading.skip_reason = NOT_PERMITTED_MESSAGE
             reading.skips_preview = True
 
     def _get_denial_reason(self, connection: Connection) -> str:
-        if not may_ask(self.requester, connection):
+        if not may_query(self.requester, connection):
             return NOT_PERMITTED_MESSAGE
         return "" if self.runs_custom_reads else NOT_STARTED_MESSAGE
 

@@ -200,14 +200,14 @@ def propose(
     draft: PlanDraft,
     *,
     review_first: bool = False,
-    causes: Mapping[str, str] | None = None,
+    involvement_by_person: Mapping[str, str] | None = None,
     group: RollbackGroup | None = None,
     group_stage: int = 0,
 ) -> Rollback:
     """Store the plan, create its run and request approval. The run is queued if the request is granted immediately.
 
     - `review_first` prevents that immediate start, so that the proposer can read the plan first.
-    - `causes` maps the IDs of the people who triggered an automatic proposal to what they did, such as "reported it".
+    - `involvement_by_person` says what each person did to trigger an automatic proposal, such as "reported it".
     - `group` is the coordinated rollback that the run joins at `group_stage`. Its runs are approved together.
     """
     incident = proposal_input.incident
@@ -224,7 +224,7 @@ def propose(
         stored_plan,
         title,
         wait_for_start=review_first or _requires_explicit_start(proposal_input, draft),
-        causes=causes,
+        involvement_by_person=involvement_by_person,
         group=group,
     )
 
@@ -327,7 +327,7 @@ def replan(
     title = _build_title(proposal_input, draft)
     void_request(rollback.approval_request, by=requester, reason="the plan was updated")
     stored_plan = _store_plan(proposal_input, draft)
-    # No `causes` are passed, so the people who triggered an automatic proposal may approve the new plan.
+    # No involvement is passed, so the people who triggered an automatic proposal may approve the new plan.
     rollback.approval_request = _request_approval(
         proposal_input, draft, stored_plan, title, wait_for_start=True, group=group
     )
@@ -423,12 +423,12 @@ def _request_approval(
     title: str,
     *,
     wait_for_start: bool,
-    causes: Mapping[str, str] | None = None,
+    involvement_by_person: Mapping[str, str] | None = None,
     group: RollbackGroup | None = None,
 ) -> ApprovalRequest:
     """Request approval to start the plan.
 
-    `causes` maps the people who triggered an automatic proposal to what they did. They cannot be its only approvers.
+    The people in `involvement_by_person` triggered an automatic proposal, so they cannot be its only approvers.
     """
     return request_approval(
         organisation=proposal_input.requester.organisation,
@@ -442,13 +442,13 @@ def _request_approval(
         environment=proposal_input.environment,
         losses=draft.losses,
         risks=draft.risks,
-        confirm=draft.confirm,  # text that approvers must type
+        confirmation_text=draft.confirm,
         rule_reason=draft.policy_decision.explanation[:300],
         by=SYSTEM if proposal_input.automatic else None,  # the audit log's actor; None means the requester
         waits=wait_for_start or group is not None,  # stay open until someone starts it, even if no votes are needed
         joint=group.joint_approval if group else None,
         via_assistant=proposal_input.via_assistant,
-        causes=causes,
+        involvement_by_person=involvement_by_person,
         **draft.policy_decision.as_request_kwargs(),
     )
 

@@ -89,7 +89,7 @@ def _evaluate_policy(
         severity=incident.approval_severity,
         environments=[*get_environments(unfiltered_incident), *removed_environments],
         impacts=incident.impacts,
-        otherwise=minimum,
+        subject_policy=minimum,
     )
 
 

@@ -26,6 +26,8 @@ from apps.timeline.anchors.files import replace_json, try_lock
 logger = logging.getLogger(__name__)
 
 MAX_ANCHORS_PER_TICK = 200  # the rest waits for the next tick
+# The `DeliveryState` attributes that are stored under a different key.
+STORED_KEYS = {"delivered_at": "taken_at", "error": "trouble", "failing_since": "since"}
 PostFunction = Callable[[str, bytes], None]
 
 
@@ -35,17 +37,14 @@ class DeliveryError(Exception):
 
 @dataclass
 class DeliveryState:
-    """A webhook's progress: everything before `offset` was delivered; `digest` hashes the last such line.
-
-    `taken_at` is the last delivery, `trouble` the current error and `since` its start. The names are stored as JSON.
-    """
+    """A webhook's progress: everything before `offset` was delivered; `digest` hashes the last such line."""
 
     host: str
     offset: int = 0
     digest: str = ""
-    taken_at: str = ""
-    trouble: str = ""
-    since: str = ""
+    delivered_at: str = ""
+    error: str = ""
+    failing_since: str = ""
 
 
 def deliver_pending_anchors(post: PostFunction) -> int:
@@ -60,10 +59,11 @@ def deliver_pending_anchors(post: PostFunction) -> int:
 def load_state(url: str) -> DeliveryState:
     """Return a webhook's delivery state, or the initial state if its file is missing or invalid."""
     initial = DeliveryState(urlsplit(url).hostname or "?")
+    attribute_names = {key: name for name, key in STORED_KEYS.items()}
     try:
         stored_fields = json.loads(_get_state_path(url).read_text())
-        return replace(initial, **stored_fields)
-    except (FileNotFoundError, ValueError, TypeError):
+        return replace(initial, **{attribute_names.get(key, key): value for key, value in stored_fields.items()})
+    except (FileNotFoundError, ValueError, TypeError, AttributeError):
         return initial
 
 
@@ -97,22 +97,20 @@ def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
 
 
 def _record_success(url: str, state: DeliveryState, line: bytes) -> None:
-    """Move past the delivered line, store the delivery time, and clear the last error and its start time."""
     state.offset += len(line + b"\n")
     state.digest = hashlib.sha256(line).hexdigest()  # lets the next run detect a replaced file
-    state.taken_at = format_timestamp(timezone.now())
-    state.trouble = ""
-    state.since = ""
+    state.delivered_at = format_timestamp(timezone.now())
+    state.error = ""
+    state.failing_since = ""
     _save_state(url, state)
 
 
 def _record_failure(url: str, state: DeliveryState, message: str) -> None:
     """Store the error and when the failures began. An error that repeats is logged only once."""
-    previous_error = state.trouble
-    if previous_error != message:
+    if state.error != message:
         logger.warning("Anchor webhook delivery failed and will be retried. %s", message)
-    state.trouble = message
-    state.since = state.since or format_timestamp(timezone.now())
+    state.error = message
+    state.failing_since = state.failing_since or format_timestamp(timezone.now())
     _save_state(url, state)
 
 
@@ -137,4 +135,4 @@ def _matches_saved_offset(file: BinaryIO, state: DeliveryState) -> bool:
 
 
 def _save_state(url: str, state: DeliveryState) -> None:
-    replace_json(_get_state_path(url), asdict(state))
+    replace_json(_get_state_path(url), {STORED_KEYS.get(name, name): value for name, value in asdict(state).items()})

@@ -70,7 +70,9 @@ def slow_rollback(scenario: Scenario, tmp_path: Path, settings: Any, monkeypatch
     approval_request = rollback.approval_request
     lifecycle.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+        Ballot(
+            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+        ),
         by=theo,
     )
     return rollback

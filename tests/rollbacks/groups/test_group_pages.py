@@ -155,7 +155,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     assert b"data-approve>" not in get_page(browser, member.get_absolute_url()).content
     assert browser.post(f"{member.get_absolute_url()}approval/", {"plan_hash": member.plan_hash}).url == url
 
-    vote = {"plan_hash": group.plan_hash, "note": "Go", "confirm": context["ballot"]["joint_request"].confirm}
+    vote = {"plan_hash": group.plan_hash, "note": "Go", "confirm": context["ballot"]["joint_request"].confirmation_text}
     response = browser.post(f"{url}approval/", vote)
     assert (response.status_code, response.context["submitted"].note) == (422, "Go")
     vote["accepts"] = "New carts are lost."

@@ -98,7 +98,7 @@ def test_plan_lists_omitted_steps_and_numbers_remaining_steps(scenario: Any) -> 
     rollback = scenario.propose(CONDITIONAL_PLAYBOOK)
     plan = json.loads(bytes(rollback.plan.canonical))
     assert [(step["position"], step["name"]) for step in plan["steps"]] == [(1, "Put the previous version back")]
-    assert not rollback.approval_request.confirm  # the destructive step is omitted
+    assert not rollback.approval_request.confirmation_text  # the destructive step is omitted
     omitted = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["left_out"]
     assert (
         omitted
@@ -127,7 +127,7 @@ def test_destructive_manual_step_makes_plan_destructive(scenario: Any) -> None:
         "changes": "The rows are gone.",
     }
     assert expected_fields.items() <= planned_step.items()
-    assert rollback.approval_request.confirm == "portal"
+    assert rollback.approval_request.confirmation_text == "portal"
     assert "destructive" in rollback.approval_request.rule["decided_by"]["situation"]["impacts"]
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "<dt>Expected result</dt><dd>The list is empty." in page

@@ -85,7 +85,7 @@ def approve_with_losses(rollback: Rollback, person: Person) -> None:
             "approve",
             rollback.plan_hash,
             accepts=rollback.approval_request.losses,
-            confirm=rollback.approval_request.confirm,
+            confirm=rollback.approval_request.confirmation_text,
         ),
         by=person,
     )
@@ -104,7 +104,7 @@ def test_plan_includes_loss_time_window_and_safety_copy(scenario: Scenario, vend
         }
     }
     assert plan["losses"] == [LOSS_MESSAGE] == rollback.approval_request.losses
-    assert rollback.approval_request.confirm == "portal"
+    assert rollback.approval_request.confirmation_text == "portal"
 
 
 def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
@@ -279,7 +279,7 @@ def test_timed_out_restore_needs_operator_and_shows_vendor_support(
 def test_destructive_action_requires_typed_name(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     text = RESTORE_PLAYBOOK.replace('database.restore, with: {point: "2026-03-01T02:15:00Z"}', "cache.flush")
     rollback = scenario.propose(text)
-    assert rollback.approval_request.confirm == "portal"
+    assert rollback.approval_request.confirmation_text == "portal"
     assert [loss.startswith("All ") for loss in rollback.approval_request.losses] == [True], (
         "the data loss text comes from the provider's preview"
     )

@@ -83,7 +83,9 @@ def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
     approval_request = rollback.approval_request
     lifecycle.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+        Ballot(
+            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+        ),
         by=person,
     )
     rollback.refresh_from_db()
@@ -161,7 +163,7 @@ def test_forced_reset_requires_loss_approval_and_keeps_backup_branch(github_scen
     # In the simulated repository, v2.30.4 is commit 4be02aa and the head of main is 9c41e7decc90.
     assert preview["loses"].startswith("7 commits on main after 4be02aa")
     assert preview["safety_copy"].startswith("Branch kept-by-rollback-portal/main-9c41e7decc90")
-    assert rollback.approval_request.confirm == "portal"
+    assert rollback.approval_request.confirmation_text == "portal"
     assert rollback.approval_request.required_permission == "approve_destruction"
     rollback = github_scenario.run(approve_with_losses(rollback, theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]

@@ -64,7 +64,9 @@ def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
     approval_request = rollback.approval_request
     lifecycle.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+        Ballot(
+            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+        ),
         by=person,
     )
     rollback.refresh_from_db()

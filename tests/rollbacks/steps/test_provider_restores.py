@@ -56,7 +56,7 @@ def approve_with_losses(rollback: Rollback, theo: Person) -> Rollback:
             "approve",
             rollback.plan_hash,
             accepts=rollback.approval_request.losses,
-            confirm=rollback.approval_request.confirm,
+            confirm=rollback.approval_request.confirmation_text,
         ),
         by=theo,
     )

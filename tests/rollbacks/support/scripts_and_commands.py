@@ -34,7 +34,9 @@ def approve_as_cto(scenario: Scenario, rollback: Rollback) -> Rollback:
     approval_request = rollback.approval_request
     lifecycle.vote_on_run(
         rollback,
-        Ballot("approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirm),
+        Ballot(
+            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+        ),
         by=theo,
     )
     rollback.refresh_from_db()

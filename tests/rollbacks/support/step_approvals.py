@@ -64,7 +64,7 @@ def vote(approval_request: ApprovalRequest, by: Person, decision: str = "approve
             approval_request.content_hash,
             note=note,
             accepts=approval_request.losses,
-            confirm=approval_request.confirm,
+            confirm=approval_request.confirmation_text,
         ),
         by=by,
     )

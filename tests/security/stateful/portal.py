@@ -91,7 +91,7 @@ class Portal:
             decision="approve",
             plan_hash=approval_request.decision_hash,
             accepts=list_statements(approval_request),
-            confirm=approval_request.confirm,
+            confirm=approval_request.confirmation_text,
         )
 
     def list_active_accounts(self) -> list[str]:

@@ -105,7 +105,7 @@ class Actor:
                     "reason": "No one answered the page",
                     "content_hash": approval_request.decision_hash,
                     "accepts": list_statements(approval_request),
-                    "confirm": approval_request.confirm,
+                    "confirm": approval_request.confirmation_text,
                 }
                 self.portal.sign_in(account).post(f"/approvals/{approval_request.pk}/break-glass/start/", form)
 

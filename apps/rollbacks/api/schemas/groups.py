@@ -190,7 +190,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
         effects = {
             (effect.kind, effect.summary): effect for member in members for effect in get_planned_effects(member)
         }
-        confirmation_texts = {request.confirm for request in requests if request.confirm}
+        confirmation_texts = {request.confirmation_text for request in requests if request.confirmation_text}
         return cls(
             **dict(RollbackGroupSummaryResponse.from_model(status.group)),
             requester=status.group.requester.email,

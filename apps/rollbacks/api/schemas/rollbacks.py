@@ -244,7 +244,7 @@ class RollbackResponse(RollbackBase):
             pause_requested=rollback.pause_requested,
             losses=rollback.approval_request.losses,
             risks=rollback.approval_request.risks,
-            confirm=rollback.approval_request.confirm,
+            confirm=rollback.approval_request.confirmation_text,
             findings=[PlanFinding.model_validate(finding) for finding in rollback.plan.findings],
             recent_changes=PlanRecentChanges.model_validate(suggestion["recent_changes"]) if suggestion else None,
             helped=has_helped(rollback),

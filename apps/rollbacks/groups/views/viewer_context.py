@@ -148,7 +148,7 @@ def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> Appr
     requests = [member.run.approval_request for member in members]
     joint_request = copy(min(requests, key=lambda request: request.current_deadline))
     joint_request.content_hash = progress.group.plan_hash
-    joint_request.confirm = vote_scope.confirm
+    joint_request.confirmation_text = vote_scope.confirmation_text
     if vote_scope.permission:  # a voter sees only the losses and risks that their vote would accept
         plans = [member.plan for member in members if member.run.approval_request in vote_scope.requests]
         joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
