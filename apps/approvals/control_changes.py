@@ -28,7 +28,7 @@ from apps.approvals.baseline.binding import ACCESS_KINDS, Binding
 from apps.approvals.baseline.descriptions import group_changes
 from apps.approvals.baseline.entries import load_entries
 from apps.approvals.baseline.unreviewed import get_affected_permissions
-from apps.approvals.models import ApprovalRequest, ControlChange
+from apps.approvals.models import ApprovalRequest, ApprovalState, ControlChange
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
@@ -36,7 +36,6 @@ from apps.approvals.rules.approvers import get_approvers
 from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
 from apps.approvals.rules.scopes import list_environments
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.people.users import (

@@ -8,9 +8,18 @@ from django.db.models import F, Q
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from apps.approvals.states import ApprovalState
 from apps.timeline.audit_log import ASSISTANT_LABEL
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+
+
+class ApprovalState(models.TextChoices):
+    """The state of an approval request. Every state except `OPEN` is final. Labels are used inside sentences."""
+
+    OPEN = "open", "open"
+    GRANTED = "granted", "approved"
+    REJECTED = "rejected", "rejected"
+    EXPIRED = "expired", "expired"
+    VOID = "void", "withdrawn"
 
 
 class JointApproval(OrganisationRow):

@@ -13,12 +13,11 @@ from django.db.models import QuerySet
 
 from apps.accounts.authentication import CredentialRevocation
 from apps.accounts.models import Organisation, Person
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
 from apps.approvals.rules.matching import Situation
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import SYSTEM, System
 

@@ -15,9 +15,8 @@ from django.utils import timezone
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS
-from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot
 from apps.approvals.rules.slots import join_role_names
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.involvement import get_last_slot_denial_reason
 from apps.approvals.voters.slot_matching import choose_slot
 from apps.approvals.voters.voters import SlotAssignment, Voter, list_open_slots, load_voter

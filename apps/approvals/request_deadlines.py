@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.rules.slots import join_role_names
-from apps.approvals.states import ApprovalState
 
 
 def list_escalation_levels(

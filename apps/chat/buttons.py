@@ -9,10 +9,9 @@ from uuid import UUID
 
 from django.conf import settings
 
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import get_facts, has_section, hash_content, needs_no_approvers
 from apps.approvals.rules import is_production
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.production import reaches_production
 from apps.rollbacks.planning import list_remarks

@@ -18,10 +18,9 @@ from django.db.models import Case, Q, QuerySet, When
 from django.db.models.functions import Now
 
 from apps.accounts.permissions import FULL_VISIBILITY
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import get_role_names, needs_no_approvers
 from apps.approvals.rules import describe_requirement
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters import get_eligible_assignments, list_open_slots
 from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons

@@ -21,9 +21,8 @@ from django.utils import timezone
 
 from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.accounts.models import Person
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import require_confirmation
-from apps.approvals.states import ApprovalState
 from apps.chat import incident_forms, proposal_form
 from apps.chat.buttons import affects_production
 from apps.chat.command_context import build_link_button, get_submitted_incident

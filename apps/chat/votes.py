@@ -5,9 +5,8 @@ from __future__ import annotations
 from uuid import UUID
 
 from apps.accounts.authentication import may_proceed_under_mfa_policy
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import Ballot, cast_vote
-from apps.approvals.states import ApprovalState
 from apps.chat import accounts
 from apps.chat.buttons import APPROVE, MAX_REASON_LENGTH, REJECT, get_request_url, may_vote_in_chat
 from apps.chat.group_progress import list_decided_together

@@ -19,8 +19,7 @@ from apps.accounts.events import DEACTIVATION_FAILED
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope, get_scope
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.communications.approvals.reachability import get_pending_approvers

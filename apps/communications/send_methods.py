@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from django.conf import settings
 
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState
 from apps.chat.sending import get_chat_method
 from apps.core.email_layout import render_email
 from apps.incidents.models import Incident

@@ -14,8 +14,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField, Max, OuterRef, Q, UUIDField, When
 
 from apps.accounts.permissions import Visibility, filter_by_visibility
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks

@@ -10,8 +10,7 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.voters.voters import get_eligible_assignments, list_open_slots
 from apps.demo import access
 from apps.demo.scenarios import SCENARIOS

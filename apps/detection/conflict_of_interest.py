@@ -13,8 +13,7 @@ from django.db.models import Exists, OuterRef, Q
 from django.db.models.functions import Now
 
 from apps.accounts.models import Token
-from apps.approvals.models import Vote
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState, Vote
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
 from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment

@@ -23,11 +23,10 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, FREEZE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals import requests
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import Fact, get_unsatisfiable_reason, grant_from_pre_approval
 from apps.approvals.rules import PolicyDecision, Situation, evaluate_automatic_action, get_environment_scopes
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments.models import Environment

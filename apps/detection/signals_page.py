@@ -13,8 +13,8 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import Principal, filter_visible_to, may
+from apps.approvals.models import ApprovalState
 from apps.approvals.requests import find_ineligible_approvers, format_approver_names
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals

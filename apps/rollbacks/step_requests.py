@@ -11,9 +11,8 @@ from uuid import UUID
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import void_request
-from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks.models import Rollback, Step

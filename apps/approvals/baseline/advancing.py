@@ -6,7 +6,7 @@ Any other change stays out of the baseline until it is reviewed. Postgres checks
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from uuid import UUID
 
@@ -65,6 +65,15 @@ def record_approved_changes(approval_request: ApprovalRequest, listed: Sequence[
     approved = {entry.selector: entry.approved for entry in current}
     applicable = [entry for entry in listed if approved.get(entry.selector) == entry.approved]
     advance(organisation_id, [*applicable, *changes], BaselineAuthority.APPROVAL, approval_request=approval_request)
+
+
+def record_approved_revision(approval_request: ApprovalRequest, playbook_id: UUID) -> AbstractContextManager[None]:
+    """Wrap the publication of an approved revision. The baseline gains it only if it has the revision before it.
+
+    Reviewers see the difference from the published revision, so they do not approve an unreviewed one beneath it.
+    """
+    unreviewed_changes = load_changes(approval_request.organisation_id, [Selector(EntryKind.PLAYBOOK, playbook_id)])
+    return nullcontext() if unreviewed_changes else record_approved_changes(approval_request)
 
 
 def advance(

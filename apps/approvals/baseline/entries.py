@@ -69,12 +69,3 @@ def _fetch(sql: str, organisation_id: UUID, selectors: Iterable[Selector]) -> li
 def build_rule(rule_id: UUID, content: Mapping[str, Any]) -> Rule:
     """Return an unsaved rule with an entry's content."""
     return Rule(pk=rule_id, **{RULE_FIELDS_BY_COLUMN[column]: value for column, value in content.items()})
-
-
-def list_rule_versions(organisation_id: UUID) -> list[Rule]:
-    """Return the active rules, and the baseline's version of each that was edited or retired since. One query."""
-    entries = load_entries(organisation_id, [Selector(EntryKind.RULE)])
-    versions = [(entry, entry.live) for entry in entries] + [
-        (entry, entry.approved) for entry in entries if entry.is_changed
-    ]
-    return [build_rule(entry.subject_id, content) for entry, content in versions if content]

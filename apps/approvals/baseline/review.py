@@ -4,28 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
-from uuid import UUID
 
 from django.db import transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import PendingChange, SensitiveChange
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions import get_permissions, may
+from apps.accounts.permissions import may
 from apps.approvals import control_changes, events
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.binding import Binding
 from apps.approvals.baseline.descriptions import ChangeGroup, group_changes
 from apps.approvals.baseline.entries import Entry
 from apps.approvals.baseline.unreviewed import describe_outcomes, list_unconfirmed_waivers, list_unreviewed_changes
-from apps.approvals.models import ApprovalRequest, Baseline, BaselineAuthority
+from apps.approvals.models import ApprovalRequest, ApprovalState, Baseline, BaselineAuthority
 from apps.approvals.requests.lifecycle import hash_content, void_request
 from apps.approvals.requests.votes import StaleRequestError
 from apps.approvals.rules.removed_approvers import is_team_of_one, works_alone
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
@@ -102,22 +99,6 @@ def build_summary(organisation: Organisation) -> ReviewSummary:
         pending_reviews=[pending for pending, count in covered_counts.items() if count],
         is_requested=len(changes) in covered_counts.values(),
     )
-
-
-def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
-    """Tell the editor of an environment, connection or playbook what its unreviewed changes affect, or return ""."""
-    if SEE_INTERNAL not in get_permissions(viewer):
-        return ""
-    organisation_id = viewer.organisation_id
-    changes = [
-        change
-        for change in list_unreviewed_changes(organisation_id)
-        if change.subject_id == subject_id
-        or (change.kind == EntryKind.CONNECTION and change.live["id"] == str(subject_id))
-    ]
-    changes.sort(key=lambda change: change.kind != EntryKind.ENVIRONMENT)
-    effect = describe_outcomes(organisation_id, [changes])[0] if changes else ""
-    return effect and f"{effect} Request a review under Settings → Unreviewed changes."
 
 
 def get_open_reviews() -> QuerySet[ApprovalRequest]:

@@ -10,12 +10,11 @@ from apps.accounts.grants import get_role_permissions
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import APPROVAL_PERMISSIONS, APPROVE, APPROVE_RESTORES
 from apps.approvals.baseline.entries import Entry, build_rule, load_changes, load_entries
-from apps.approvals.models import BaselineAuthority, BaselineEntry, ControlChange, Rule
+from apps.approvals.models import ApprovalState, BaselineAuthority, BaselineEntry, ControlChange, Rule
 from apps.approvals.rules.descriptions import requires_approval
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production, matches_scope
 from apps.approvals.rules.scopes import list_environments
 from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS, START_KIND
-from apps.approvals.states import ApprovalState
 
 
 def list_unreviewed_changes(organisation_id: UUID) -> list[Entry]:

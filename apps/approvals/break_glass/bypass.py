@@ -12,13 +12,12 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.models import ApprovalRequest, BreakGlass
+from apps.approvals.models import ApprovalRequest, ApprovalState, BreakGlass
 from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content, run_granted_handler
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import get_eligible_assignments, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny

@@ -20,8 +20,7 @@ from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES
 from apps.accounts.permissions import PermissionTarget, may
 from apps.approvals import events
 from apps.approvals.baseline.entries import load_changes
-from apps.approvals.models import BreakGlass, ControlChange
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState, BreakGlass, ControlChange
 from apps.core.clock import database_now
 from apps.core.exceptions import (
     ALLOWED,

@@ -11,10 +11,9 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError

@@ -10,11 +10,10 @@ from uuid import UUID
 from django.db import transaction
 
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest, EscalationLevel
+from apps.approvals.models import ApprovalRequest, ApprovalState, EscalationLevel
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.rules.slots import EscalationTerms
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.people.on_call import get_role_contacts

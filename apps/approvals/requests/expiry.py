@@ -10,11 +10,10 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.approvals import events, permissions, substitutes
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import acknowledgements, escalation, lapsed_votes
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases

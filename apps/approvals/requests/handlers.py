@@ -6,8 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.core.clock import database_now
 from apps.core.discovery import Registry
 from apps.core.exceptions import ALLOWED, PermissionResult, deny

@@ -18,12 +18,11 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import can_see, may
 from apps.approvals import events, permissions
-from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.requests import self_approval, votes
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import SlotAssignment, list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny

@@ -15,11 +15,10 @@ from apps.accounts import events as account_events
 from apps.accounts.models import RoleAssignment
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each

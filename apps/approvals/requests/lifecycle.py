@@ -18,7 +18,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest, ApproverSlot, JointApproval, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot, JointApproval, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.audit import record_request_event
@@ -31,7 +31,6 @@ from apps.approvals.requests.joint_votes import vote_jointly
 from apps.approvals.requests.votes import vote_on_request
 from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
-from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.voters import get_eligible_assignments
 from apps.core.clock import database_now

@@ -9,12 +9,11 @@ from django.db import connection, transaction
 from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.handlers import close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import run_granted_handler
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.text import join_names

@@ -10,8 +10,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals import permissions
-from apps.approvals.models import ApprovalRequest, Vote
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.voters.voters import load_voter
 
 MAX_RECENT_VOTES = 10

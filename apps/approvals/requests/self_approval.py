@@ -9,14 +9,13 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.involvement import describe_missing_confirmation
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, PermissionResult, deny

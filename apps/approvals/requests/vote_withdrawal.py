@@ -6,10 +6,9 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
-from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.joint_votes import lock_requests
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, NotFoundError, PermissionResult, deny
 

@@ -10,7 +10,7 @@ from django.db import models, transaction
 
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
-from apps.approvals.models import ApprovalRequest, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request, may_review
@@ -18,7 +18,6 @@ from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.vocabulary import DECISIONS
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters.involvement import record_suspected_duplicates
 from apps.approvals.voters.voters import SlotAssignment
 from apps.core.clock import database_now

@@ -80,3 +80,12 @@ class Configuration:
 
     def _filter(self, kind: EntryKind, subject_id: str = "") -> list[Entry]:
         return [entry for entry in self.entries if entry.kind == kind and subject_id in ("", str(entry.subject_id))]
+
+
+def list_rule_versions(organisation_id: UUID) -> list[Rule]:
+    """Return the active rules, and the baseline's version of each that was edited or retired since. One query."""
+    entries = load_entries(organisation_id, [Selector(EntryKind.RULE)])
+    versions = [(entry, entry.live) for entry in entries] + [
+        (entry, entry.approved) for entry in entries if entry.is_changed
+    ]
+    return [build_rule(entry.subject_id, content) for entry, content in versions if content]

@@ -9,7 +9,7 @@ from django.utils.html import format_html
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_permissions
-from apps.approvals.baseline import review
+from apps.approvals.views.unreviewed_changes import describe_effect_on
 
 register = template.Library()
 
@@ -23,4 +23,4 @@ def unreviewed_changes_link(viewer: Person) -> str:
 
 @register.simple_tag
 def get_unreviewed_effect(viewer: Person, subject_id: UUID) -> str:
-    return review.describe_effect_on(viewer, subject_id)
+    return describe_effect_on(viewer, subject_id)

@@ -12,13 +12,12 @@ from django.utils import timezone
 from django.utils.text import capfirst
 
 from apps.accounts.models import Person
-from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels
 from apps.approvals.requests.reminders import get_reminder_times
 from apps.approvals.requests.satisfiability import list_eligible_ids
 from apps.approvals.rules.slots import expand_slots, join_role_names
-from apps.approvals.states import ApprovalState
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
 from apps.approvals.voters.voters import get_eligible_assignments

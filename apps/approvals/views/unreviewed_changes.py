@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
@@ -9,9 +11,12 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.baseline_entries import EntryKind
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions import get_permissions, may
 from apps.approvals.baseline import review
+from apps.approvals.baseline.unreviewed import describe_outcomes, list_unreviewed_changes
 from apps.approvals.rules.removed_approvers import works_alone
 from apps.core.exceptions import ApplicationError
 from apps.web.requests import Request
@@ -34,6 +39,22 @@ def request_review(request: Request) -> HttpResponse:
         return _render_list(request, error)
     messages.success(request, f"Review requested from {pending.approvers}." if pending else "Changes approved.")
     return redirect("rules:unreviewed_changes")
+
+
+def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
+    """Tell the editor of an environment, connection or playbook what its unreviewed changes affect, or return ""."""
+    if SEE_INTERNAL not in get_permissions(viewer):
+        return ""
+    organisation_id = viewer.organisation_id
+    changes = [
+        change
+        for change in list_unreviewed_changes(organisation_id)
+        if change.subject_id == subject_id
+        or (change.kind == EntryKind.CONNECTION and change.live["id"] == str(subject_id))
+    ]
+    changes.sort(key=lambda change: change.kind != EntryKind.ENVIRONMENT)
+    effect = describe_outcomes(organisation_id, [changes])[0] if changes else ""
+    return effect and f"{effect} Request a review under Settings → Unreviewed changes."
 
 
 def _render_list(request: Request, error: ApplicationError | None = None) -> HttpResponse:

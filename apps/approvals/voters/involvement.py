@@ -15,8 +15,7 @@ from django.db import connection
 
 from apps.accounts.models import Person
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest, Vote
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.voters.voters import list_open_slots
 from apps.people.users import DISTINCTION_HINT_MESSAGE, MATCH_LABELS, get_cached_duplicates
 from apps.timeline.audit_log import record_event

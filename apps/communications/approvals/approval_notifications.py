@@ -13,9 +13,8 @@ from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import format_slot_roles
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters import list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together

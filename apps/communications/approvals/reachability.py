@@ -11,8 +11,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.voters import find_unfillable_slots, get_eligible_assignments, list_open_slots
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels

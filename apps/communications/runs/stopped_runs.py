@@ -18,8 +18,7 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, Scope, get_internal_visibility, get_scope
 from apps.accounts.permissions import Visibility as ScopeVisibility
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.chat import group_progress
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.reachability import MAX_NAMES_LISTED

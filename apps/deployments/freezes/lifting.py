@@ -13,7 +13,7 @@ from django.utils.text import Truncator
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import may_vote
 from apps.approvals.requests import consume_votes, request_approval, void_request
@@ -26,7 +26,6 @@ from apps.approvals.rules import (
     evaluate_situation,
     get_environment_scopes,
 )
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters import list_open_slots, require_other_approver
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError

@@ -15,8 +15,7 @@ from uuid import UUID
 from django.db.models import OuterRef, Subquery
 
 from apps.accounts.permissions import ScopedText, get_scope
-from apps.approvals.baseline.entries import list_rule_versions
-from apps.approvals.rules import PRODUCTION, EnvironmentScope, is_production
+from apps.approvals.rules import PRODUCTION, EnvironmentScope, is_production, list_rule_versions
 from apps.deployments.models import (
     NOTIFICATION_ROLES,
     Environment,

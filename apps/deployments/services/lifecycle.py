@@ -15,10 +15,9 @@ from apps.accounts.dual_control import SensitiveChange, record_change, request_s
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.accounts.permissions import Actor
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import void_request
 from apps.approvals.rules import is_production
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import create_switch, lock_organisation

@@ -17,7 +17,7 @@ from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
-from apps.approvals.baseline.review import describe_effect_on
+from apps.approvals.views import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
 from apps.deployments.models import Environment

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
+from apps.approvals.models import ApprovalState
 from apps.approvals.requests import find_ineligible_approvers
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.models import ROLES, Environment, Freeze, FreezeSwitch, VerificationState
 from apps.deployments.production import get_roles_reaching_production

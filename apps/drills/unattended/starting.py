@@ -14,7 +14,7 @@ from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task

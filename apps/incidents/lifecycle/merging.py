@@ -25,9 +25,8 @@ from apps.accounts.permissions import (
     get_internal_visibility,
     may,
 )
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import void_request
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.hooks import HookList

@@ -16,7 +16,7 @@ from django.urls import reverse
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PUBLISH_PLAYBOOKS, SEE_INTERNAL
 from apps.approvals.control_changes import store_change
-from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
+from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot, Vote
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import (
@@ -36,7 +36,6 @@ from apps.approvals.rules import (
     get_approvers,
     list_approver_roles,
 )
-from apps.approvals.states import ApprovalState
 from apps.approvals.views import MAX_LISTED_ROLES, build_preview_card
 from apps.approvals.voters import get_eligible_assignments, list_open_slots, require_other_approver
 from apps.core.exceptions import ApplicationError

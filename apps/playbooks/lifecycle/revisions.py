@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from datetime import timedelta
 from functools import lru_cache
 from typing import Any, NamedTuple
@@ -13,8 +12,7 @@ from django.utils import timezone
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import record_change
 from apps.accounts.models import Organisation, Person
-from apps.approvals.baseline.advancing import record_approved_changes
-from apps.approvals.baseline.entries import load_changes
+from apps.approvals.baseline.advancing import record_approved_revision
 from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import ApprovalRequest
 from apps.core.editing.authors import Authors, track_authors
@@ -145,9 +143,7 @@ def on_publication_granted(approval_request: ApprovalRequest, by: Person | Syste
     definition = library.get_definition(revision)
     _require_not_superseded(revision, playbook)
     _require_no_lint_errors(revision)
-    # Reviewers see the difference from the published revision, so they do not approve an unreviewed one beneath it.
-    is_base_unreviewed = bool(load_changes(playbook.organisation_id, [Selector(EntryKind.PLAYBOOK, playbook.pk)]))
-    with nullcontext() if is_base_unreviewed else record_approved_changes(approval_request):
+    with record_approved_revision(approval_request, playbook.pk):
         _publish(playbook, revision, definition, by=approval_request.requester)
     notify_approvers(approval_request, by)
 

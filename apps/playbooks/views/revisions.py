@@ -9,8 +9,7 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.approvals.baseline.review import describe_effect_on
-from apps.approvals.views import build_decision_context, may_view_request
+from apps.approvals.views import build_decision_context, describe_effect_on, may_view_request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import ReasonForm
 from apps.playbooks import lifecycle, permissions

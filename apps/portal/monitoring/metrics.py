@@ -24,8 +24,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from apps.accounts.permissions import FULL_VISIBILITY
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.checks.probe import IS_CONTINUOUS, get_due_probes
 from apps.checks.probe_interval import measure_intervals
 from apps.core.clock import database_now

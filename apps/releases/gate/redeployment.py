@@ -17,11 +17,10 @@ from django.utils.text import capfirst
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import Visibility, list_roles_with_permission
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import Fact, request_approval
 from apps.approvals.rules import PolicyDecision, SubjectPolicy, evaluate_policy
-from apps.approvals.states import ApprovalState
 from apps.approvals.voters import require_other_approver
 from apps.core.exceptions import ApplicationError
 from apps.deployments import events, permissions, validation

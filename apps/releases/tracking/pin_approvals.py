@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from uuid import UUID
 
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import hash_content
-from apps.approvals.states import ApprovalState
 from apps.deployments import events
 from apps.deployments.models import Deployment, Pin
 from apps.releases.identity.names import ReleaseName, add_digest, parse_name

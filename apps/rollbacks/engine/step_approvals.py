@@ -11,9 +11,8 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals import requests
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import Fact
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task

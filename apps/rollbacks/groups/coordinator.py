@@ -14,8 +14,8 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 
 from apps.accounts.models import Person
+from apps.approvals.models import ApprovalState
 from apps.approvals.requests import close_request, lock_requests, void_request
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each

@@ -17,9 +17,8 @@ from django.db import connection, connections, transaction
 from django.db.models import Exists, Max, OuterRef, Q
 
 from apps.accounts.models import Person
-from apps.approvals.models import JointApproval
+from apps.approvals.models import ApprovalState, JointApproval
 from apps.approvals.requests import hash_content
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, Release

@@ -12,8 +12,7 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.baseline.entries import list_rule_versions
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import StaleRequestError, list_approval_blockers, void_request
 from apps.approvals.rules import (
@@ -31,9 +30,9 @@ from apps.approvals.rules import (
     expand_slots,
     explain_self_approval_cooldown,
     get_environment_scopes,
+    list_rule_versions,
     satisfies,
 )
-from apps.approvals.states import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment

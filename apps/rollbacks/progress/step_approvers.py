@@ -7,8 +7,7 @@ from typing import Any
 
 from django.utils.text import capfirst
 
-from apps.approvals.models import ApprovalRequest
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.views import CARD_PREFETCHES, build_card, build_preview_card
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import build_requests_for_terms, get_step_terms

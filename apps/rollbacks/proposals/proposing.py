@@ -15,10 +15,9 @@ from django.db import connection, transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person, get_organisation_time_zone
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import request_approval, translate_vote_errors, void_request
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id

@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState
 from apps.approvals.views import CARD_PREFETCHES, build_card
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin

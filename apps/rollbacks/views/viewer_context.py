@@ -14,9 +14,9 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals import permissions as approvals
+from apps.approvals.models import ApprovalState
 from apps.approvals.requests import may_start_without_approvers, needs_no_approvers
 from apps.approvals.single_operator import may_work_alone
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import NotFoundError
 from apps.rollbacks import paused_runs, permissions
 from apps.rollbacks.groups import coordinator

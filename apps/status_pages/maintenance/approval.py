@@ -11,10 +11,9 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import Principal
 from apps.approvals import requests
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import Fact
 from apps.approvals.rules import PolicyDecision, evaluate_policy
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time

@@ -18,10 +18,9 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import FULL_VISIBILITY, Principal, list_roles_with_permission
 from apps.approvals import requests
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import Fact, get_unsatisfiable_reason
 from apps.approvals.rules import PolicyDecision, SubjectPolicy, describe_requirement, evaluate_policy, expand_slots
-from apps.approvals.states import ApprovalState
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Environment

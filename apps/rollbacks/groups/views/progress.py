@@ -10,7 +10,7 @@ from itertools import groupby
 from uuid import UUID
 
 from apps.accounts.permissions import Visibility, get_scope
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState
 from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.tracking import LiveStatus, get_live_status

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility
 from apps.approvals.control_changes import describe_recent_changes
-from apps.approvals.states import ApprovalState
+from apps.approvals.models import ApprovalState
 from apps.deployments.events import PRODUCTION_SUBJECT_KINDS
 from apps.deployments.freezes import format_scope
 from apps.deployments.models import Freeze

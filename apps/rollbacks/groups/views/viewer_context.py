@@ -10,10 +10,9 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import can_see
-from apps.approvals.models import ApprovalRequest
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import VoteScope, get_vote_scope, is_request_satisfied, needs_no_approvers
-from apps.approvals.states import ApprovalState
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
