@@ -18,13 +18,13 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import library, lifecycle
+from apps.playbooks.definition.field_names import standardise_text
 from apps.playbooks.editor import drafts, sections
 from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.edit_text import read_document
 from apps.playbooks.editor.message_form import MessageForm
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.step_form import StepForm
-from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.git.sources import find_source
 from apps.playbooks.lifecycle import review

@@ -3,8 +3,8 @@
 import jsonschema
 import pytest
 
+from apps.playbooks.definition.field_names import STANDARD_NAMES, standardise_text
 from apps.playbooks.editor.edit_text import set_fields
-from apps.playbooks.file_format.field_names import STANDARD_NAMES, standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml

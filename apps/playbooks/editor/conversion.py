@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.playbooks.definition.field_names import to_standard_names
 from apps.playbooks.definition.playbook import HumanStep, Step
 from apps.playbooks.editor import drafts, step_order
 from apps.playbooks.editor.conversion_choices import (
@@ -19,7 +20,6 @@ from apps.playbooks.editor.conversion_choices import (
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.new_steps import list_connections
 from apps.playbooks.editor.step_actions import make_unique_name
-from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from rollback_portal.sdk.contract import Risk

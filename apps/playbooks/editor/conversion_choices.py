@@ -12,6 +12,7 @@ from apps.playbooks.commands.offers import Offer, find_offers
 from apps.playbooks.commands.script import MAX_NEARBY_STEPS, NO_SURROUNDINGS, NearbyStep, Script, Surroundings
 from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import ProviderAction, get_installed_catalogue
+from apps.playbooks.definition.field_names import to_standard_names
 from apps.playbooks.definition.playbook import HumanStep, Step
 from apps.playbooks.editor.new_steps import (
     BUILT_IN_STEPS,
@@ -22,7 +23,6 @@ from apps.playbooks.editor.new_steps import (
     build_call,
     iter_provider_choices,
 )
-from apps.playbooks.file_format.field_names import to_standard_names
 from rollback_portal.sdk.contract import Risk
 
 OFFER_PREFIX = "offer:"

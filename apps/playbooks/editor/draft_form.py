@@ -13,9 +13,9 @@ from apps.accounts.models import Person
 from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library, lifecycle
+from apps.playbooks.definition.field_names import to_stored_path
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.edit_text import read_document, restore_comments
-from apps.playbooks.file_format.field_names import to_stored_path
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem

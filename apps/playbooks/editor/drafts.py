@@ -11,9 +11,9 @@ from apps.core.editing.forms import EditConflictError
 from apps.core.editing.merge import Side
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import library, lifecycle, permissions
+from apps.playbooks.definition.field_names import standardise_text
 from apps.playbooks.editor import merging
 from apps.playbooks.editor.edit_text import set_fields
-from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Playbook, Revision
 

@@ -15,8 +15,8 @@ from ruamel.yaml.error import YAMLError
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
 from apps.core.editing.matching import match_items
+from apps.playbooks.definition.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.editor.field_specs import EMPTY_VALUES
-from apps.playbooks.file_format.field_names import standardise_text, to_standard_names, to_stored_names
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from apps.core.editing.matching import match_items
+from apps.playbooks.definition.field_names import to_standard_names
 from apps.playbooks.editor.edit_text import find_field_ranges, read_document, set_fields
-from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.writer import emit
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 from apps.approvals.rules import normalise_severity
+from apps.playbooks.definition.field_names import get_standard_name
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
 from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel
-from apps.playbooks.file_format.field_names import get_standard_name
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.file_format.parse_steps import USE_RE, is_http_url
 from apps.playbooks.yaml_text.nodes import Node

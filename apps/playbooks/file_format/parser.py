@@ -6,11 +6,11 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from apps.playbooks.definition import playbook
+from apps.playbooks.definition import field_names, playbook
 from apps.playbooks.definition.guidance import Applicability
 from apps.playbooks.definition.plain_field import PlainField
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format import field_names, parse_approvals, parse_guidance, parse_people, parse_steps
+from apps.playbooks.file_format import parse_approvals, parse_guidance, parse_people, parse_steps
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.nodes import Node, build_source_map, from_python

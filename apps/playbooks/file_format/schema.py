@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Any
 
 from apps.playbooks.definition import playbook
+from apps.playbooks.definition.field_names import ROOT_SCOPE, get_child_scope, get_standard_name
 from apps.playbooks.definition.guidance import Targets
 from apps.playbooks.definition.plain_field import PlainField
 from apps.playbooks.definition.playbook import CONNECTION_ROLES, MAX_TARGET_MINUTES, SEVERITIES
@@ -21,7 +22,6 @@ from apps.playbooks.definition.vocabulary import (
     TriggerLevel,
 )
 from apps.playbooks.file_format.descriptions import get_description
-from apps.playbooks.file_format.field_names import ROOT_SCOPE, get_child_scope, get_standard_name
 from apps.playbooks.file_format.fields import (
     DURATION_UNITS,
     MAX_ENTRIES,

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.playbooks.definition import playbook
+from apps.playbooks.definition.field_names import to_standard_names
 from apps.playbooks.definition.guidance import Checklist, ChecklistItem, DecisionRule, Link, Recovery, Trigger
 from apps.playbooks.definition.playbook import (
     CHECK_WITHIN_SECONDS,
@@ -27,7 +28,6 @@ from apps.playbooks.definition.playbook import (
     Step,
 )
 from apps.playbooks.definition.vocabulary import DataLoss, InputKind, OnFailure, Recommendation
-from apps.playbooks.file_format.field_names import to_standard_names
 from apps.playbooks.yaml_text import writer
 from rollback_portal.sdk.contract import Risk
 

@@ -18,9 +18,9 @@ from apps.approvals.models import ApprovalRequest
 from apps.core.editing.authors import Authors, track_authors
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import events, library, permissions
+from apps.playbooks.definition.field_names import to_stored_names
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.difference import diff_playbooks
-from apps.playbooks.file_format.field_names import to_stored_names
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.lifecycle import publication, review, upkeep

@@ -7,7 +7,7 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.playbooks import permissions
-from apps.playbooks.file_format.field_names import standardise_text
+from apps.playbooks.definition.field_names import standardise_text
 from apps.playbooks.library import MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE, render_markdown
 from apps.playbooks.models import Revision
 from apps.playbooks.printing.elements import parse_printed_playbook

@@ -3,7 +3,7 @@
 import re
 from collections import defaultdict
 
-from apps.playbooks.file_format.field_names import STANDARD_NAMES
+from apps.playbooks.definition.field_names import STANDARD_NAMES
 from apps.portal.api.root import api
 from apps.portal.database.retention import DEPRECATED_RULE_NAMES
 from apps.portal.http.deprecated_urls import API_PATHS, PAGE_PATHS

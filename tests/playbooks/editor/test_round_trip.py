@@ -8,11 +8,11 @@ from functools import partial
 
 import pytest
 
+from apps.playbooks.definition.field_names import standardise_text
 from apps.playbooks.editor import drafts, sections
 from apps.playbooks.editor.edit_text import read_document
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.step_form import StepForm
-from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.shipped import load_built_in
 from tests.conventions.sources import read_playbook_reference

@@ -5,8 +5,8 @@ import re
 import pytest
 
 from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.field_names import standardise_text
 from apps.playbooks.definition.playbook import CheckStep
-from apps.playbooks.file_format.field_names import standardise_text
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
 from apps.playbooks.shipped import load_built_in
