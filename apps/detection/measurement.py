@@ -87,7 +87,7 @@ def _read_from_provider(
         return MetricReading(str(error))
     if not check.is_metric:
         return _read_boolean_check(provider, config, ActionCall(check_name, trigger.parameters))
-    if trigger.above is None and trigger.above_usual_percent is None:
+    if trigger.above is None and trigger.above_baseline_percent is None:
         return MetricReading("This trigger has no threshold and cannot fire.")
 
     minutes = _get_window_minutes(trigger, check.resolution_seconds / 60)
@@ -145,7 +145,7 @@ def _add_relative_threshold(
         return replace(reading, text=f"{reading.text}. {reason}")
     threshold = compute_threshold(
         baseline.value,
-        trigger.above_usual_percent or 0,
+        trigger.above_baseline_percent or 0,
         unit=unit,
         sample_count=sample_count,
         error_limit_percent=environment.error_limit_percent,

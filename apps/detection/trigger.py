@@ -85,6 +85,7 @@ def evaluate_trigger(
 def get_trigger_key(trigger: Trigger) -> str:
     """Return a hash that identifies a trigger across edits to the rest of its playbook."""
     attributes = asdict(trigger)
+    attributes["above_usual_percent"] = attributes.pop("above_baseline_percent")  # the hash uses the stored name
     attributes["text"] = ""  # rewording a trigger must not change its key
     if not trigger.parameters:  # hash an empty field as if it were absent
         del attributes["parameters"]
@@ -94,11 +95,11 @@ def get_trigger_key(trigger: Trigger) -> str:
 
 def get_history_key(trigger: Trigger) -> str:
     """Return a hash that identifies what a relative trigger measures, so that a new percentage keeps its baseline."""
-    return get_trigger_key(replace(trigger, above_usual_percent=None, level=None))
+    return get_trigger_key(replace(trigger, above_baseline_percent=None, level=None))
 
 
 def is_measurable(trigger: Trigger) -> bool:
     """Return True if a trigger has a metric or a pass/fail check, rather than only descriptive text."""
-    has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+    has_threshold = trigger.above is not None or trigger.above_baseline_percent is not None
     # A threshold needs a metric (`signal`). Without one, `use` names a pass/fail check.
     return bool(trigger.signal) if has_threshold else bool(trigger.use)

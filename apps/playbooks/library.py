@@ -170,12 +170,12 @@ def list_applicable(environment: Environment, kind: PlaybookKind = PlaybookKind.
 
 def preference_key(definition: Definition) -> tuple[int, ...]:
     """Return a sort key that puts the best default playbook first. Earlier elements take priority."""
-    is_tailored = bool(definition.fits.organisations or definition.fits.services)  # rather than a generic playbook
+    is_tailored = bool(definition.applies_to.organisations or definition.applies_to.services)
     recovery = definition.recovery or Recovery()
     uses_hosting_rollback = any(
         isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps
     )
-    minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
+    minutes = recovery.expected_minutes or DEFAULT_RECOVERY_MINUTES
     return (  # False sorts before True
         predict_kinds(definition)[:1] == [EffectKind.DATA],  # "Roll back" must not default to a restore
         not is_tailored,
@@ -289,7 +289,7 @@ def _build_procedure(published: PublishedPlaybook) -> Procedure:
     return Procedure(
         slug=published.slug,
         name=published.name,
-        service_slugs=frozenset(published.definition.fits.services),
+        service_slugs=frozenset(published.definition.applies_to.services),
         reviewer_roles=frozenset(published.definition.reviewers),
         get_policy=partial(build_playbook_rule, published.definition, published.number),
         impacts=partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
@@ -367,7 +367,7 @@ def _list_printed_connections(definition: Definition, viewer: Principal) -> list
     assignments = [
         assignment
         for assignment in visible_assignments
-        if definition.fits.includes_service(assignment.environment.service.known_slugs)
+        if definition.applies_to.includes_service(assignment.environment.service.known_slugs)
         and can_run_in(definition, assignment.environment.kind)
     ]
     in_production = [assignment for assignment in assignments if assignment.environment.is_production]

@@ -50,7 +50,7 @@ def build_lines(
         MatrixLine(
             row=row,
             condition=describe_conditions(row.rule),
-            recommendation=RECOMMENDATION_LABELS[row.rule.choose],
+            recommendation=RECOMMENDATION_LABELS[row.rule.recommendation],
             approvers=approvers[row],
             conflicts=tuple(conflicts.get(row, ())),
         )
@@ -71,7 +71,7 @@ def get_conflicts_by_row(rows: tuple[MatrixRow, ...]) -> Mapping[MatrixRow, Sequ
 def get_search_text(row: MatrixRow) -> str:
     rule = row.rule
     return (
-        f"{rule.severity} {rule.issue} {describe_conditions(rule)} {RECOMMENDATION_LABELS[rule.choose]} "
+        f"{rule.severity} {rule.issue} {describe_conditions(rule)} {RECOMMENDATION_LABELS[rule.recommendation]} "
         f"{row.playbook} {row.slug} {' '.join(row.services)}"
     )
 
@@ -82,7 +82,7 @@ def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -
     Rows that recommend a fix instead get an empty description, because a fix is approved when it is deployed.
     """
     published_playbooks = {playbook.slug: playbook for playbook in list_procedures(organisation.pk)}
-    rollback_rows = [row for row in rows if row.rule.choose == Recommendation.THIS]  # "run this playbook"
+    rollback_rows = [row for row in rows if row.rule.recommendation == Recommendation.THIS]  # "run this playbook"
     situations_with_policies = []
     for row in rollback_rows:
         playbook = published_playbooks[row.slug]

@@ -33,7 +33,7 @@ def open_checklists(run: Rollback, phase: str) -> None:
 def open_documentation_checklist(run: Rollback) -> None:
     """Open the checklist of places to document the run, plus a review item if the playbook has an owner."""
     definition = get_definition(run.revision)
-    items = [{"text": place[:MAX_ITEM_LENGTH]} for place in definition.records]
+    items = [{"text": place[:MAX_ITEM_LENGTH]} for place in definition.documentation_tasks]
     if definition.owner:
         items.append(_build_review_item(run, definition))
     open_checklist(run, DOCUMENTATION_CHECKLIST_TITLE, items)
@@ -81,7 +81,7 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
     return [
         {"text": item.text, "role": item.role, "due_at": _get_due_at(run, item, due_from) if due_from else None}
         for item in items
-        if item.proven_by not in verified_step_names
+        if item.verified_by not in verified_step_names
     ]
 
 

@@ -179,7 +179,7 @@ class PlanReview:
 
     @property
     def precautions(self) -> list[str]:
-        return [item.text for item in collect(self.members, lambda member: member.definition.safeguards)]
+        return [item.text for item in collect(self.members, lambda member: member.definition.preconditions)]
 
     @property
     def code_changes(self) -> list[SharedItem[Member]]:

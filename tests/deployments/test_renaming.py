@@ -133,7 +133,7 @@ def test_rename_neither_escapes_nor_captures_a_playbook(production: Environment,
 
     assert send(admin, "patch", "/services/portal", slug="sandbox").json()["code"] == "in_use"
     service = change_service(production.service, by=SYSTEM, slug="shop")
-    assert [get_definition(draft).fits.includes_service(service.known_slugs) for draft in drafts] == [True, False]
+    assert [get_definition(draft).applies_to.includes_service(service.known_slugs) for draft in drafts] == [True, False]
 
 
 def test_typed_confirmation_accepts_the_old_and_the_new_slug(renamed: Environment) -> None:

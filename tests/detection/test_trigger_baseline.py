@@ -152,7 +152,7 @@ def test_new_monitor_uses_the_baseline_of_the_verification(calm_scenario, provid
         observation.samples.create(
             organisation=organisation, source="metrics", is_baseline=is_baseline, measured_at=now, latency_ms=latency_ms
         )
-    trigger = Trigger("Slow", "p95_milliseconds", above_usual_percent=50, use="metrics.latency_p95")
+    trigger = Trigger("Slow", "p95_milliseconds", above_baseline_percent=50, use="metrics.latency_p95")
     assert read_metric(environment, trigger).threshold == 180
 
     observation.samples.filter(is_baseline=True).delete()

@@ -122,4 +122,4 @@ def test_editor_writes_the_standard_names(text):
     edited = change_step(set_fields(text, {"safeguards": ["None."]}), 1, gives_up_seconds=9)
     assert "preconditions: [None.]" in edited
     assert "timeout_seconds: 9" in edited
-    assert parse(edited).steps[0].gives_up_seconds == 9
+    assert parse(edited).steps[0].timeout_seconds == 9

@@ -111,7 +111,7 @@ def test_matrix_recommends_rollback_if_any_criterion_is_met(symptoms, rolls_back
 )
 def test_built_in_playbooks_recommend_severity_and_playbook(team, symptoms, severity, playbooks):
     team_rows = build_matrix(
-        playbook.definition for playbook in load_built_in() if team in playbook.definition.fits.organisations
+        playbook.definition for playbook in load_built_in() if team in playbook.definition.applies_to.organisations
     )
     verdict = assess(team_rows, symptoms)
     assert (verdict.severity, verdict.playbooks) == (severity, playbooks)
@@ -147,18 +147,18 @@ def test_sample_matrices_have_no_internal_conflicts():
 @pytest.mark.parametrize(
     ("fields_a", "fields_b", "expected"),
     [
-        ({"wrong": (Symptom.DATA,)}, {"wrong": (Symptom.DATA,)}, True),
-        ({"wrong": (Symptom.DATA, Symptom.ERRORS)}, {"wrong": (Symptom.DATA, Symptom.SLOW)}, True),
-        ({"wrong": (Symptom.DATA,)}, {"wrong": (Symptom.SLOW,)}, False),
-        ({"wrong": (Symptom.DATA,)}, {"wrong": (Symptom.DATA, Symptom.SLOW)}, False),  # an exception to the other
-        ({}, {"wrong": (Symptom.SLOW,)}, False),
-        ({"up_to_percent": 10}, {"above_percent": 10}, False),
-        ({"up_to_percent": 10}, {"above_percent": 9}, True),
-        ({"fix_above_minutes": 10}, {}, False),
+        ({"symptoms": (Symptom.DATA,)}, {"symptoms": (Symptom.DATA,)}, True),
+        ({"symptoms": (Symptom.DATA, Symptom.ERRORS)}, {"symptoms": (Symptom.DATA, Symptom.SLOW)}, True),
+        ({"symptoms": (Symptom.DATA,)}, {"symptoms": (Symptom.SLOW,)}, False),
+        ({"symptoms": (Symptom.DATA,)}, {"symptoms": (Symptom.DATA, Symptom.SLOW)}, False),  # an exception to the other
+        ({}, {"symptoms": (Symptom.SLOW,)}, False),
+        ({"affected_users_up_to_percent": 10}, {"affected_users_above_percent": 10}, False),
+        ({"affected_users_up_to_percent": 10}, {"affected_users_above_percent": 9}, True),
+        ({"time_to_fix_above_minutes": 10}, {}, False),
     ],
 )
 def test_rules_overlap_when_they_match_same_case(fields_a, fields_b, expected):
-    """Overlap is symmetric. `wrong` lists the symptoms that a rule matches; omitted, it matches all."""
+    """Overlap is symmetric. A rule without symptoms matches all."""
     rules = DecisionRule("one", **fields_a), DecisionRule("other", **fields_b)
     assert rules_overlap(*rules) is rules_overlap(*rules[::-1]) is expected
 
@@ -169,13 +169,17 @@ CATCH_ALL_P0 = {"severity": "P0"}
 @pytest.mark.parametrize(
     ("broad", "narrow", "expected_severity"),
     [
-        (CATCH_ALL_P0, {"wrong": (Symptom.SLOW,), "severity": "P2"}, "P2"),  # fewer symptoms
-        (CATCH_ALL_P0, {"up_to_percent": 20, "severity": "P3"}, "P3"),  # lower limit on users
-        ({"wrong": (Symptom.SLOW, Symptom.DATA), "severity": "P1"}, {"wrong": (Symptom.SLOW,), "severity": "P2"}, "P2"),
-        ({"severity": "P2"}, {"wrong": (Symptom.SLOW,), "severity": "P0"}, "P0"),  # stricter for the narrower case
-        (CATCH_ALL_P0, {"above_percent": 5, "severity": "P3"}, "P0"),  # more users never lower it
-        (CATCH_ALL_P0, {"wrong": (Symptom.SLOW,), "fix_above_minutes": 60, "severity": "P3"}, "P0"),
-        (CATCH_ALL_P0, {"wrong": (Symptom.SLOW,), "no_workaround": True, "severity": "P3"}, "P0"),
+        (CATCH_ALL_P0, {"symptoms": (Symptom.SLOW,), "severity": "P2"}, "P2"),  # fewer symptoms
+        (CATCH_ALL_P0, {"affected_users_up_to_percent": 20, "severity": "P3"}, "P3"),  # lower limit on users
+        (
+            {"symptoms": (Symptom.SLOW, Symptom.DATA), "severity": "P1"},
+            {"symptoms": (Symptom.SLOW,), "severity": "P2"},
+            "P2",
+        ),
+        ({"severity": "P2"}, {"symptoms": (Symptom.SLOW,), "severity": "P0"}, "P0"),  # stricter for the narrower case
+        (CATCH_ALL_P0, {"affected_users_above_percent": 5, "severity": "P3"}, "P0"),  # more users never lower it
+        (CATCH_ALL_P0, {"symptoms": (Symptom.SLOW,), "time_to_fix_above_minutes": 60, "severity": "P3"}, "P0"),
+        (CATCH_ALL_P0, {"symptoms": (Symptom.SLOW,), "no_workaround": True, "severity": "P3"}, "P0"),
         (CATCH_ALL_P0, {"severity": "P3"}, "P0"),
     ],
 )
@@ -207,7 +211,8 @@ limits_and_severities = st.lists(st.tuples(st.none() | percents, st.sampled_from
 def test_severity_is_monotonic_without_upper_bounds(rule_specs, percent_a, percent_b):
     """More affected users never lowers the severity. "P9" stands for no match, which is the mildest outcome."""
     rows = [
-        MatrixRow(DecisionRule("x", above_percent=limit, severity=severity), "a", "A") for limit, severity in rule_specs
+        MatrixRow(DecisionRule("x", affected_users_above_percent=limit, severity=severity), "a", "A")
+        for limit, severity in rule_specs
     ]
     severity_for_fewer, severity_for_more = (
         assess(rows, Symptoms(percent=percent)).severity or "P9" for percent in sorted((percent_a, percent_b))
@@ -220,7 +225,11 @@ def test_severity_is_monotonic_across_adjacent_ranges(limits, percent_a, percent
     """Consecutive ranges with rising severity cover every percentage; as strings, "P0" sorts lowest."""
     edges = [None, *sorted(limits), None]
     rows = [
-        MatrixRow(DecisionRule("x", above_percent=low, up_to_percent=high, severity=severity), "a", "A")
+        MatrixRow(
+            DecisionRule("x", affected_users_above_percent=low, affected_users_up_to_percent=high, severity=severity),
+            "a",
+            "A",
+        )
         for low, high, severity in zip(edges, edges[1:], reversed(SEVERITIES), strict=False)
     ]
     severity_for_fewer, severity_for_more = (

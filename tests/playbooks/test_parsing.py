@@ -60,23 +60,23 @@ def test_every_field_is_parsed():
     # P1 overrides the approvers and due time, and inherits the expiry and escalation policy (`ladder`).
     escalation_levels = (EscalationLevel(5, ("on-call-engineer",)), EscalationLevel(15, ("cto", "founder")))
     assert playbook.approvals_for("P1") == Approvals(
-        ("cto",), due_minutes=10, expires_minutes=90, ladder=escalation_levels
+        ("cto",), due_minutes=10, expires_minutes=90, escalation_policy=escalation_levels
     )
-    assert playbook.approvals_for("P0").told_after == ("technical-lead", "cto")
+    assert playbook.approvals_for("P0").notify_afterwards == ("technical-lead", "cto")
     assert playbook.approvals_for("P3") == playbook.approvals
     assert playbook.inputs[2].default == ("a", "b")
-    assert playbook.losses[0].name == "share-links-made-since-the-release-stop-opening"
+    assert playbook.data_loss[0].name == "share-links-made-since-the-release-stop-opening"
     assert isinstance(playbook.steps[2], HumanStep)
     assert playbook.steps[2].evidence
     assert playbook.steps[1].check.contains == '{"ok": {"deep": true}}'
     assert playbook.checklists[0].items[1].id == "tokens"
     assert playbook.message("Public").subject == "Sorry"
     assert playbook.links[0] == Link("Release checklist")
-    assert playbook.decisions[0].wrong == (Symptom.OUTAGE, Symptom.SIGN_IN)
+    assert playbook.decisions[0].symptoms == (Symptom.OUTAGE, Symptom.SIGN_IN)
     assert playbook.recovery is not None
-    assert playbook.recovery.reach is RollbackScope.DATA
+    assert playbook.recovery.scope is RollbackScope.DATA
     assert [str(condition) for condition in playbook.steps[3].only_if][1] == "not release.reversible_migrations"
-    assert (playbook.steps[3].turns_on, playbook.steps[4].turns_off) == ("maintenance", "maintenance")
+    assert (playbook.steps[3].enables, playbook.steps[4].disables) == ("maintenance", "maintenance")
     assert playbook.verification[0].checks[0].check.path == "/api/health"
     assert playbook.required_roles == {"cache", "chat", "metrics"}
 

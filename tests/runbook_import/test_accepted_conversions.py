@@ -146,7 +146,7 @@ def assert_no_text_is_lost(text, line, key):
         converted = after.definitions[draft.key]
         assert parse(to_yaml(converted)) == converted
         new_text = " ".join(
-            f"{step.name} {getattr(step, 'instructions', '')} {step.replaces}" for step in converted.steps
+            f"{step.name} {getattr(step, 'instructions', '')} {step.original_instructions}" for step in converted.steps
         )
         for step in before.definitions[draft.key].steps:
             original = re.sub(r"\{[\w.]+\}", "", getattr(step, "instructions", ""))

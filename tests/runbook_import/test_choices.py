@@ -65,7 +65,7 @@ def test_api_returns_questions_and_applies_answers(rae, document):
     body = post_choices(rae, document, answers={"service": "laundry", WORKERS_QUESTION: "shared"}).json()
     assert [question["answer"] for question in body["questions"]] == ["laundry", None, "shared"]  # joins two sections
     assert [draft["steps"][-1]["name"] for draft in body["drafts"]] == ["Queue workers"] * 2
-    assert [parse(revision.content).fits.services for revision in document.revisions.all()] == [("laundry",)] * 2
+    assert [parse(revision.content).applies_to.services for revision in document.revisions.all()] == [("laundry",)] * 2
 
 
 def test_role_applies_to_subtree_and_can_be_reset(rae, document):

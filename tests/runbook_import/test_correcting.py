@@ -132,7 +132,10 @@ def test_restoring_step_is_chosen_on_the_page(rae):
     url = f"/playbooks/documents/{document.pk}/"
     assert 'value="restore_step-1=3"' in browser_for(rae).get(url).content.decode()
     assert browser_for(rae).post(f"{url}choices/", {"answers": "restore_step-1=3"}).status_code == 302
-    assert [step.restores for step in parse(Revision.objects.get(document=document).content).steps] == [True, False]
+    assert [step.restores_database for step in parse(Revision.objects.get(document=document).content).steps] == [
+        True,
+        False,
+    ]
 
 
 def test_toggling_procedure_heading_adds_or_removes_draft(rae, document):

@@ -122,7 +122,7 @@ def test_only_complete_commands_are_automated_and_destructive_steps_are_marked()
 
 def test_front_matter_sets_owner_edition_and_tags() -> None:
     draft = get_draft("front-matter", "tide-tables-rollback")
-    assert (draft.owner, draft.edition, draft.language) == ("Platform Lead", "4.2", "en")
+    assert (draft.owner, draft.document_version, draft.language) == ("Platform Lead", "4.2", "en")
     assert draft.tags == ("tide-tables", "public-site")
 
 
@@ -159,7 +159,7 @@ def test_approvals_are_imported_per_severity_and_procedure() -> None:
         definition = get_draft("decision-tree", slug)
         assert definition.approvals_for("P0").needs_no_approval
         # `told_after` lists the roles that are notified instead of asked for approval.
-        assert definition.approvals_for("P0").told_after == ("service-owner", "support-lead")
+        assert definition.approvals_for("P0").notify_afterwards == ("service-owner", "support-lead")
         assert definition.approvals_for("P1").all_of == ("service-owner",)
         assert definition.approvals_for("P2").all_of == ("service-owner", "change-manager")
     restore = get_draft("decision-tree", "ledger-database-restore")
@@ -187,10 +187,10 @@ def test_thresholds_become_triggers_and_other_criteria_stay_text() -> None:
 def test_durations_become_recovery_details() -> None:
     gateway = get_draft("generated-handbook", "gateway-rollback").recovery
     assert gateway is not None
-    assert (gateway.usual_minutes, gateway.downtime_minutes) == (6, 0)
+    assert (gateway.expected_minutes, gateway.downtime_minutes) == (6, 0)
     firmware = get_draft("generated-handbook", "firmware-rollback").recovery
     assert firmware is not None
-    assert (firmware.usual_minutes, firmware.impact) == (120, "Each cabinet is locked while it reboots")
+    assert (firmware.expected_minutes, firmware.impact) == (120, "Each cabinet is locked while it reboots")
 
 
 def test_checklists_keep_their_phase_and_deadlines() -> None:
@@ -244,7 +244,7 @@ def test_decision_rules_are_assigned_to_their_procedures() -> None:
     rules = {
         # `wrong` lists the impact types that a rule applies to.
         draft.slug: [
-            (rule.severity, rule.wrong, rule.above_percent, rule.choose, rule.respond_minutes)
+            (rule.severity, rule.symptoms, rule.affected_users_above_percent, rule.recommendation, rule.respond_minutes)
             for rule in draft.decisions
         ]
         for draft in import_seed("generated-handbook").drafts

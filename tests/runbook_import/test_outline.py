@@ -61,15 +61,19 @@ def test_follow_up_becomes_a_checklist_item_of_every_draft():
 def test_decision_rules_need_a_service():
     (unscoped,) = read("criteria-and-approval").drafts
     (scoped,) = read("criteria-and-approval", answers={"service": "donations"}).drafts
-    assert (unscoped.decisions, unscoped.safeguards, [trigger.above for trigger in unscoped.triggers]) == ((), (), [8])
-    assert scoped.fits.services == ("donations",)
+    assert (unscoped.decisions, unscoped.preconditions, [trigger.above for trigger in unscoped.triggers]) == (
+        (),
+        (),
+        [8],
+    )
+    assert scoped.applies_to.services == ("donations",)
     assert [(rule.error_rate_above_percent, rule.severity) for rule in scoped.decisions] == [(20, "P0")]
 
 
 def test_risk_comes_from_commands_and_prohibitions_are_kept():
     (definition,) = read("wrong-risk").drafts
     assert [step.risk for step in definition.steps] == [Risk.SAFE, Risk.DESTRUCTIVE, Risk.SAFE]
-    assert len(definition.safeguards) == 2
+    assert len(definition.preconditions) == 2
 
 
 def test_offers_convert_only_when_accepted():
@@ -276,7 +280,7 @@ def test_conditional_section_stays_one_step():
 def test_answer_does_not_clear_a_known_deletion():
     text = "# Rollback\n1. Run `./restore-db.sh` and `rm -rf /srv/cache`\n"
     (step,) = read(text, answers={get_question(read(text), QuestionKind.RISK).id: SAFE}).drafts[0].steps
-    assert (step.risk, step.restores) == (Risk.DESTRUCTIVE, False)
+    assert (step.risk, step.restores_database) == (Risk.DESTRUCTIVE, False)
 
 
 @pytest.mark.parametrize(

@@ -124,8 +124,8 @@ def fenced(script: str, language: str = "bash") -> str:
 )
 def test_restore_is_destructive_and_declares_data_loss(body: str) -> None:
     step = import_step(body)
-    assert (step.risk, len(step.losses)) == (Risk.DESTRUCTIVE, 1)
-    assert step.restores
+    assert (step.risk, len(step.data_loss)) == (Risk.DESTRUCTIVE, 1)
+    assert step.restores_database
 
 
 @pytest.mark.parametrize(
@@ -141,8 +141,8 @@ def test_restore_is_destructive_and_declares_data_loss(body: str) -> None:
 )
 def test_dumps_queries_and_sample_output_are_safe(body: str) -> None:
     step = import_step(body)
-    assert (step.risk, step.losses) == (Risk.SAFE, ())
-    assert not step.restores
+    assert (step.risk, step.data_loss) == (Risk.SAFE, ())
+    assert not step.restores_database
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_dumps_queries_and_sample_output_are_safe(body: str) -> None:
 )
 def test_other_destructive_commands_are_not_restores(command: str) -> None:
     step = import_step(fenced(command))
-    assert (step.risk, step.restores) == (Risk.DESTRUCTIVE, False)
+    assert (step.risk, step.restores_database) == (Risk.DESTRUCTIVE, False)
 
 
 @seed(1)
@@ -167,7 +167,7 @@ def test_wrappers_and_continuations_do_not_change_the_result(command: str, wrapp
 
 
 def list_restoring_steps(result) -> list[str]:
-    return [step.name for draft in result.drafts for step in draft.steps if getattr(step, "restores", False)]
+    return [step.name for draft in result.drafts for step in draft.steps if getattr(step, "restores_database", False)]
 
 
 def test_author_is_asked_which_step_restores() -> None:
@@ -215,7 +215,7 @@ def test_clearing_a_suspected_script_asks_about_the_other_steps() -> None:
     ],
 )
 def test_restore_in_a_console_is_found(text: str) -> None:
-    [step] = (step for draft in read(text).drafts for step in draft.steps if step.restores)
+    [step] = (step for draft in read(text).drafts for step in draft.steps if step.restores_database)
     assert "Rewind" in f"{step.name} {step.instructions}"
 
 
@@ -253,6 +253,6 @@ def test_accepting_an_offer_keeps_the_restore_flag() -> None:
     step = "1. Load last night's snapshot in the console. Run `kubectl rollout restart deployment/shop`."
     result = read(f"# Database restore\n{step}\n", corrections={2: "hosting.restart"})
     manual, action = result.drafts[0].steps
-    assert (manual.restores, action.use) == (True, "hosting.restart")
+    assert (manual.restores_database, action.use) == (True, "hosting.restart")
     text = "# Database restore\n1. Run `gh workflow run rewind.yml`\n"
     assert len(list_restoring_steps(read(text, corrections={2: "code.dispatch_unmarked"}))) == 1

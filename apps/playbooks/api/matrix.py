@@ -95,8 +95,8 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
         return cls.from_row(
             rule,
             severity=rule.severity or None,
-            symptoms=list(rule.wrong),
-            recommendation=rule.choose,
+            symptoms=list(rule.symptoms),
+            recommendation=rule.recommendation,
             approvers=line.approvers,
             playbook=line.row.slug,
             services=list(line.row.services),

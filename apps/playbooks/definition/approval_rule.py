@@ -29,7 +29,7 @@ def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> Su
         all_of=list(approvals.all_of), any_of=list(approvals.any_of), needed=approvals.needed
     )
     escalation_policy = tuple(
-        EscalationTerms(minutes=level.minutes, roles=list(level.roles)) for level in approvals.ladder
+        EscalationTerms(minutes=level.minutes, roles=list(level.roles)) for level in approvals.escalation_policy
     )
     return SubjectPolicy(
         name,
@@ -37,7 +37,7 @@ def build_rule(approvals: Approvals, name: str, *, fallback: bool = False) -> Su
         approvals.due_minutes,
         approvals.expires_minutes,
         fallback,
-        acknowledgement_roles=approvals.told_after,
+        acknowledgement_roles=approvals.notify_afterwards,
         escalation_policy=escalation_policy,
     )
 
@@ -63,7 +63,7 @@ def get_playbook_impacts(definition: Definition, catalogue: Catalogue) -> frozen
     losses = [loss.text for loss in definition.all_losses]
     for step in definition.steps:
         if isinstance(step, HumanStep):
-            possible_steps.append({"risk": step.risk, "restores": step.restores})
+            possible_steps.append({"risk": step.risk, "restores": step.restores_database})
         elif isinstance(step, ActionStep):
             for provider_action in catalogue.get_actions(step.use):
                 action = provider_action.action

@@ -82,7 +82,7 @@ class Catalogue:
     def get_hosts(self, definition: Definition) -> frozenset[str]:
         """Return the connected hosting providers of the services that the playbook applies to. Empty if unknown."""
         hosts_by_service = self.context.hosts_by_service or {}
-        services = definition.fits.services or hosts_by_service.keys()  # without a list, it applies to all
+        services = definition.applies_to.services or hosts_by_service.keys()  # without a list, it applies to all
         return frozenset(host for service in services for host in hosts_by_service.get(service, ()))
 
     def get_checks(self, use: str) -> tuple[ProviderCheck, ...]:

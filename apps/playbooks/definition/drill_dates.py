@@ -18,7 +18,7 @@ LEEWAY_DAYS = 3  # 28 to 33 days count as monthly, 90 to 94 as quarterly
 
 def can_run_in(definition: Definition, environment_kind: str) -> bool:
     """Return True if the playbook may run in this kind of environment. Practice-only ones never run in production."""
-    return not (definition.only_practice and is_production(environment_kind))
+    return not (definition.drill_only and is_production(environment_kind))
 
 
 def get_next_drill_date(since: datetime | None, definition: Definition) -> date | None:

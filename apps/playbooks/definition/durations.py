@@ -17,10 +17,10 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
 
     `hosts` are the slugs of the hosting providers that the playbook can run on; see `Catalogue.get_hosts`.
     """
-    if step.usual_seconds:
-        return step.usual_seconds
+    if step.expected_seconds:
+        return step.expected_seconds
     if isinstance(step, CheckStep):
-        must_keep_passing_seconds = step.check.holds_minutes * 60
+        must_keep_passing_seconds = step.check.stable_minutes * 60
         first_pass_seconds = min(DEFAULT_CHECK_SECONDS, step.check.within_seconds)
         return first_pass_seconds + must_keep_passing_seconds
     if not isinstance(step, ActionStep):
@@ -37,7 +37,7 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
 
     `hosts` are the hosting providers that the playbook can run on.
     """
-    if explicit_timeout := step.gives_up_seconds:
+    if explicit_timeout := step.timeout_seconds:
         return explicit_timeout
     if isinstance(step, CheckStep):
         return step.check.within_seconds  # how long it may take to start passing

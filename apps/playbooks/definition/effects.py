@@ -225,13 +225,13 @@ def refers_to_target(definition: Definition) -> bool:
 
 def _get_traits(step: Step, definition: Definition) -> StepTraits:
     names_target = not definition.keeps_release and _names_target(step)
-    is_temporary = bool(step.turns_on)
-    is_cleanup = bool(step.turns_off)
+    is_temporary = bool(step.enables)
+    is_cleanup = bool(step.disables)
     if isinstance(step, HumanStep):
         return StepTraits(
             is_manual=True,
             risk=step.risk,
-            restores=step.restores,
+            restores=step.restores_database,
             names_target=names_target,
             is_temporary=is_temporary,
             is_cleanup=is_cleanup,

@@ -1,7 +1,8 @@
 """The standard names of playbook fields whose released names are deprecated.
 
-The parser accepts both names, and everything written as YAML uses the standard one. The deprecated names remain the
-stored names: they are the keys of the canonical form, so content hashes and API responses are the same with either.
+The parser accepts both names, and written YAML and the definition's attributes use the standard one. The deprecated
+names remain the stored names: they are the keys of the canonical form, so content hashes and API responses are the same
+with either. Lint findings, labels and editor forms also identify fields by their stored names.
 """
 
 from __future__ import annotations
@@ -87,6 +88,10 @@ def get_standard_name(name: str, scope: str = ROOT_SCOPE) -> str:
     return STANDARD_NAMES.get(scope, {}).get(name, name)
 
 
+def get_stored_name(name: str, scope: str = ROOT_SCOPE) -> str:
+    return STORED_NAMES.get(scope, {}).get(name, name)
+
+
 def get_child_scope(scope: str, name: str) -> str:
     """Return the kind of mapping under the field `name`, or "" if it contains no renamed fields."""
     return "approvals" if scope == "by_severity" else CHILD_SCOPES.get(scope, {}).get(name, "")
@@ -132,8 +137,7 @@ def to_stored_path(path: str) -> str:
     for segment in path.split("."):
         name, _, _ = segment.partition("[")
         subscript = segment.removeprefix(name)  # such as "[2]"
-        stored_names = STORED_NAMES.get(scope, {})
-        segments.append(stored_names.get(name, name) + subscript)
+        segments.append(get_stored_name(name, scope) + subscript)
         scope = get_child_scope(scope, name)
     return ".".join(segments)
 

@@ -41,9 +41,9 @@ class Contact:
 class Recovery:
     """A playbook's cost and effect, for comparing it with others."""
 
-    usual_minutes: int | None = None
+    expected_minutes: int | None = None
     downtime_minutes: int | None = None
-    reach: RollbackScope = RollbackScope.APPLICATION
+    scope: RollbackScope = RollbackScope.APPLICATION
     data_loss: DataLoss = DataLoss.NEVER
     impact: str = ""
     best_for: str = ""
@@ -53,22 +53,20 @@ class Recovery:
 class DecisionRule:
     """One row of the organisation's decision matrix: an issue, its conditions, and the recommended action.
 
-    An empty `wrong` matches any symptom. The percentage of affected users must be above `above_percent` and at most
-    `up_to_percent`, and the `error_rate_*` fields bound the error rate in the same way. `fix_above_minutes` matches if
-    a fix would take longer than that, and `no_workaround` only if there is no workaround. `line` is the source line,
-    and is not part of the content.
+    Empty `symptoms` match any symptom. The `above` bounds are exclusive and the `up_to` bounds inclusive. `line` is the
+    source line, and is not part of the content.
     """
 
     issue: str
-    wrong: tuple[Symptom, ...] = ()
-    above_percent: float | int | None = None
-    up_to_percent: float | int | None = None
+    symptoms: tuple[Symptom, ...] = ()
+    affected_users_above_percent: float | int | None = None
+    affected_users_up_to_percent: float | int | None = None
     error_rate_above_percent: float | int | None = None
     error_rate_up_to_percent: float | int | None = None
-    fix_above_minutes: int | None = None
+    time_to_fix_above_minutes: int | None = None
     no_workaround: bool = False
     severity: str = ""
-    choose: Recommendation = Recommendation.THIS
+    recommendation: Recommendation = Recommendation.THIS
     respond_minutes: int | None = None
     line: int | None = field(default=None, compare=False)
 
@@ -77,15 +75,15 @@ class DecisionRule:
 class Trigger:
     """When to consider this playbook: either descriptive text, or a signal with a threshold.
 
-    `above` is an absolute threshold; `above_usual_percent` is relative to the baseline. The breach must last
-    `for_minutes`, or is counted over `within_minutes`. `use` is the `<connection role>.<check>` that provides the
-    value, called with `parameters`. A pass/fail check is in breach while it fails.
+    `above` is an absolute threshold. The breach must last `for_minutes`, or is counted over `within_minutes`. `use` is
+    the `<connection role>.<check>` that provides the value, called with `parameters`. A pass/fail check is in breach
+    while it fails.
     """
 
     text: str = ""
     signal: str = ""
     above: float | int | None = None
-    above_usual_percent: float | int | None = None
+    above_baseline_percent: float | int | None = None
     for_minutes: int | None = None
     within_minutes: int | None = None
     level: TriggerLevel | None = None
@@ -97,7 +95,7 @@ class Trigger:
 class Targets:
     """Target times in minutes for detection, decision, rollback and resolution."""
 
-    notice_minutes: int | None = None
+    detect_minutes: int | None = None
     decide_minutes: int | None = None
     recover_minutes: int | None = None
     close_minutes: int | None = None
@@ -107,7 +105,7 @@ class Targets:
 class ChecklistItem:
     """One checklist item. Due times are counted from the end of the run.
 
-    `proven_by` names a step of the run. If that step succeeded, the item is omitted.
+    The item is omitted if the step named in `verified_by` succeeded.
     """
 
     id: str
@@ -115,7 +113,7 @@ class ChecklistItem:
     role: str = ""
     due_minutes: int | None = None
     due_business_days: int | None = None
-    proven_by: str = ""
+    verified_by: str = ""
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from apps.deployments.models import ROLES
 from apps.playbooks.definition.conditions import CONNECTED_PREFIX, Condition
+from apps.playbooks.definition.field_names import get_stored_name
 from apps.playbooks.definition.guidance import (
     UNRESTRICTED,
     Applicability,
@@ -65,8 +66,8 @@ class EscalationLevel:
 class Approvals:
     """Who must approve: one person for each role in `all_of`, or `needed` people from the roles in `any_of`.
 
-    If both are empty, no approval is needed, and `told_after` lists the roles to notify afterwards. The request
-    escalates after `due_minutes` and expires after `expires_minutes`. `ladder` is the escalation policy.
+    If both are empty, no approval is needed, and the roles in `notify_afterwards` are notified. The request
+    escalates after `due_minutes` and expires after `expires_minutes`.
     """
 
     all_of: tuple[str, ...] = ()
@@ -74,8 +75,8 @@ class Approvals:
     needed: int = 1
     due_minutes: int | None = None
     expires_minutes: int = 60
-    told_after: tuple[str, ...] = ()
-    ladder: tuple[EscalationLevel, ...] = ()
+    notify_afterwards: tuple[str, ...] = ()
+    escalation_policy: tuple[EscalationLevel, ...] = ()
 
     @property
     def needs_no_approval(self) -> bool:
@@ -114,12 +115,12 @@ class Loss:
 class Check:
     """An HTTP check against a public URL, or a check that a provider declares.
 
-    `path` is relative to the environment's URL; `url` is absolute. Without `status`, any 2xx passes. `json` lists
-    members that the response must contain, at any depth. Redirects are followed unless `status` is a 3xx.
+    `path` is relative to the environment's URL; `url` is absolute. Without `status`, any 2xx passes. The response
+    must contain the members in `expected_json`, at any depth. Redirects are followed unless `status` is a 3xx.
 
     A provider check calls `name` with `parameters` through the environment's connection for `role`. A check must pass
-    within `within_seconds` and then keep passing for `holds_minutes`. `failing_percent` is the tolerated error rate; it
-    is set by the planner and never by a playbook.
+    within `within_seconds` and then keep passing for `stable_minutes`. `failing_percent` is the tolerated error rate;
+    it is set by the planner and never by a playbook.
     """
 
     path: str = ""
@@ -127,10 +128,10 @@ class Check:
     method: str = "GET"
     status: int | None = None
     contains: str = ""
-    header: Mapping[str, str] = field(default_factory=dict)
-    json: Mapping[str, object] | None = None
+    expected_headers: Mapping[str, str] = field(default_factory=dict)
+    expected_json: Mapping[str, object] | None = None
     within_seconds: int = CHECK_WITHIN_SECONDS
-    holds_minutes: int = 0
+    stable_minutes: int = 0
     role: str = ""
     name: str = ""
     parameters: Mapping[str, Any] = field(default_factory=dict)
@@ -147,22 +148,21 @@ class Step:
     """The fields common to all steps. `line` is the source line or None, and is not part of the content.
 
     `approvals` is an additional approval required before this step starts. The step is omitted from the plan unless all
-    of `only_if` are true at planning time. `if_it_fails` is the slug of the fallback playbook. Whatever a step
-    `turns_on`, a later step `turns_off`, regardless of how the run ends. `replaces` holds the instructions of the
-    manual step that this one was converted from; a run does not use them.
+    of `only_if` are true at planning time. Whatever a step `enables`, a later step `disables`, regardless of how the
+    run ends. A run does not use `original_instructions`, which are those of the manual step that this one replaced.
     """
 
     name: str
     on_failure: OnFailure = OnFailure.HALT
-    usual_seconds: int | None = None
-    gives_up_seconds: int | None = None
-    losses: tuple[Loss, ...] = ()
+    expected_seconds: int | None = None
+    timeout_seconds: int | None = None
+    data_loss: tuple[Loss, ...] = ()
     approvals: Approvals | None = None
     only_if: tuple[Condition, ...] = ()
-    if_it_fails: str = ""
-    turns_on: str = ""
-    turns_off: str = ""
-    replaces: str = ""
+    fallback_playbook: str = ""
+    enables: str = ""
+    disables: str = ""
+    original_instructions: str = ""
     line: int | None = field(default=None, compare=False)
 
 
@@ -194,16 +194,16 @@ class CheckStep(Step):
 
 @dataclass(frozen=True)
 class HumanStep(Step):
-    """A manual step; the run waits for it. `changes` describes its effect, and `expect` the expected result.
+    """A manual step; the run waits for it. `expect` describes the expected result.
 
-    `restores` marks a database restore, to which the approval rules for restores apply.
+    With `restores_database`, the approval rules for restores apply.
     """
 
     instructions: str = ""
     evidence: bool = False
     risk: Risk = Risk.SAFE
-    restores: bool = False
-    changes: str = ""
+    restores_database: bool = False
+    effect: str = ""
     expect: str = ""
 
 
@@ -240,7 +240,7 @@ class Definition:
     summary: str = text_field("Summary", "One or two sentences, shown when selecting a playbook.")
     background: str = text_field("Background", "Additional context. Markdown is supported.", page="about")
     owner: str = line_field("Owner", page="about")
-    edition: str = line_field(
+    document_version: str = line_field(
         "Document version", "Your own version number. Revisions are numbered automatically.", page="about"
     )
     reviewers: tuple[str, ...] = slug_list_field(
@@ -255,7 +255,7 @@ class Definition:
     drill_every_days: int | None = integer_field(
         "Drill interval (days)", "Drills run in non-production environments.", page="about", maximum=MAX_INTERVAL_DAYS
     )
-    only_practice: bool = boolean_field(
+    drill_only: bool = boolean_field(
         "Drill only", "The playbook cannot be selected or run in production.", page="about"
     )
     keeps_release: bool = boolean_field(
@@ -267,13 +267,13 @@ class Definition:
     tags: tuple[str, ...] = slug_list_field("Tags", "One per line, in lowercase.")
     links: tuple[Link, ...] = ()
     contacts: tuple[Contact, ...] = ()
-    fits: Applicability = UNRESTRICTED
+    applies_to: Applicability = UNRESTRICTED
     recovery: Recovery | None = None
     when_to_use: tuple[str, ...] = text_list_field("When to use", "One per line.")
     when_not_to_use: tuple[str, ...] = text_list_field("When not to use", "One per line.")
     triggers: tuple[Trigger, ...] = ()
     decisions: tuple[DecisionRule, ...] = ()
-    safeguards: tuple[str, ...] = text_list_field(
+    preconditions: tuple[str, ...] = text_list_field(
         "Prerequisites and precautions", "One per line. Shown to requesters, approvers and operators."
     )
     targets: Targets | None = None
@@ -285,13 +285,13 @@ class Definition:
     approvals: Approvals = DEFAULT_APPROVALS
     approvals_by_severity: Mapping[str, Approvals] = field(default_factory=dict)
     inputs: tuple[Input, ...] = ()
-    losses: tuple[Loss, ...] = ()
+    data_loss: tuple[Loss, ...] = ()
     steps: tuple[Step, ...]
-    if_it_fails: str = slug_field("Fallback playbook", "The playbook to use if this one fails.")
+    fallback_playbook: str = slug_field("Fallback playbook", "The playbook to use if this one fails.")
     verification: tuple[Stage, ...] = ()
     messages: tuple[Message, ...] = ()
     checklists: tuple[Checklist, ...] = ()
-    records: tuple[str, ...] = text_list_field(
+    documentation_tasks: tuple[str, ...] = text_list_field(
         "Records to update", "One per line. Each becomes a checklist item.", page="afterwards"
     )
     source_map: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
@@ -321,7 +321,7 @@ class Definition:
     @property
     def all_losses(self) -> tuple[Loss, ...]:
         """The losses of the playbook, then those of its steps, without duplicates."""
-        return tuple(dict.fromkeys((*self.losses, *(loss for step in self.steps for loss in step.losses))))
+        return tuple(dict.fromkeys((*self.data_loss, *(loss for step in self.steps for loss in step.data_loss))))
 
     def approvals_for(self, severity: str) -> Approvals:
         """Return the approval requirements for an incident of this severity (`P0` to `P3`)."""
@@ -332,14 +332,11 @@ class Definition:
 
 
 def get_plain_fields() -> Mapping[str, PlainField]:
-    """Return the declarations of a playbook's simple fields, in reading order."""
-    return get_declared_fields(Definition)
+    """Return the declarations of a playbook's simple fields by stored name, in reading order."""
+    return {get_stored_name(name): declaration for name, declaration in get_declared_fields(Definition).items()}
 
 
 def order_by_field(values: Mapping[str, Value]) -> dict[str, Value]:
-    """Return the given field values in the order of `Definition`."""
-    return {
-        definition_field.name: values[definition_field.name]
-        for definition_field in fields(Definition)
-        if definition_field.name in values
-    }
+    """Return the values, which are keyed by stored name, in the order of `Definition`."""
+    names = (get_stored_name(definition_field.name) for definition_field in fields(Definition))
+    return {name: values[name] for name in names if name in values}

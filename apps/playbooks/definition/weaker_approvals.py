@@ -72,7 +72,7 @@ def _guards_as_much(new: Definition, new_index: int, current: Definition, index:
 def _is_gate(definition: Definition, index: int) -> bool:
     """Return whether the step has no effect of its own, so that its approval guards the steps after it."""
     step = definition.steps[index]
-    is_safe_manual_step = isinstance(step, HumanStep) and step.risk == Risk.SAFE and not step.restores
+    is_safe_manual_step = isinstance(step, HumanStep) and step.risk == Risk.SAFE and not step.restores_database
     return is_safe_manual_step or predict_step_operations(definition)[index] is None
 
 

@@ -83,8 +83,7 @@ def _can_absorb(step: HumanStep, other: Step) -> bool:
     """Return True if `other` is manual, runs under the same conditions, and has no safeguard that would be lost."""
     if not isinstance(other, HumanStep):
         return False
-    restores_database = other.restores
-    if restores_database or other.risk is Risk.DESTRUCTIVE:
+    if other.restores_database or other.risk is Risk.DESTRUCTIVE:
         return False
     return shares_safeguards(step, other)
 

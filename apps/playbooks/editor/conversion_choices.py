@@ -70,10 +70,9 @@ def _describe_neighbour(step: Step, neighbour: Step) -> NearbyStep:
 
     Automating a step can also remove related commands from a neighbour. `is_pinned` protects the neighbour from that.
     """
-    if not isinstance(neighbour, HumanStep):  # already automated; `replaces` has its original instructions
-        return NearbyStep(neighbour.name, Script(neighbour.replaces), is_pinned=True)
-    restores_database = neighbour.restores
-    is_pinned = restores_database or not shares_safeguards(step, neighbour)
+    if not isinstance(neighbour, HumanStep):
+        return NearbyStep(neighbour.name, Script(neighbour.original_instructions), is_pinned=True)
+    is_pinned = neighbour.restores_database or not shares_safeguards(step, neighbour)
     return NearbyStep(neighbour.name, Script(neighbour.instructions), is_pinned=is_pinned)
 
 
@@ -82,9 +81,9 @@ def shares_safeguards(step: Step, other: Step) -> bool:
     if set(other.only_if) != set(step.only_if):
         return False
     has_own_approvals = other.approvals is not None and other.approvals != step.approvals
-    has_own_fallback = other.if_it_fails and other.if_it_fails != step.if_it_fails
-    declares_other_data_loss = any(loss not in step.losses for loss in other.losses)
-    toggles_mode = other.turns_on or other.turns_off  # such as a maintenance page, which the run must turn off again
+    has_own_fallback = other.fallback_playbook and other.fallback_playbook != step.fallback_playbook
+    declares_other_data_loss = any(loss not in step.data_loss for loss in other.data_loss)
+    toggles_mode = other.enables or other.disables  # such as a maintenance page, which the run must turn off again
     return not (has_own_approvals or has_own_fallback or declares_other_data_loss or toggles_mode)
 
 
@@ -196,7 +195,7 @@ def _describe_risk(step: HumanStep, title: str, steps: Sequence[Mapping[str, obj
             "The action is not marked as destructive, so approval rules for destructive steps will not cover it."
         )
     action_ids = [str(fields.get("use", "")) for fields in steps]
-    if step.restores and not any(_is_restore(action_id) for action_id in action_ids):
+    if step.restores_database and not any(_is_restore(action_id) for action_id in action_ids):
         sentences.append("The action is not marked as a restore, so approval rules for restores will not cover it.")
     return " ".join(sentences)
 

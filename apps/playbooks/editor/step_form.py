@@ -55,7 +55,7 @@ class StepForm(DynamicForm):
             advanced_names += ["risk", "restores", "changes", "expect"]
         else:
             main_names.insert(0, advanced_names.pop())  # a gate consists of its approvals
-        if self.step.replaces or "replaces" in self.data:  # the step was converted from a manual one
+        if self.step.original_instructions or "replaces" in self.data:  # the step was converted from a manual one
             advanced_names.append("replaces")
 
         main_layout = self._add_step_fields(*main_names)

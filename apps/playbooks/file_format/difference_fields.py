@@ -10,11 +10,17 @@ from typing import Any
 
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.conditions import Condition
+from apps.playbooks.definition.field_names import get_stored_name
+from apps.playbooks.definition.guidance import ChecklistItem, DecisionRule, Recovery, Targets, Trigger
 from apps.playbooks.definition.labels import ON_FAILURE_LABELS, get_choice_label, get_label
-from apps.playbooks.definition.playbook import ActionStep, Approvals, Check, CheckStep, Definition, Trigger
+from apps.playbooks.definition.playbook import ActionStep, Approvals, Check, CheckStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
 from rollback_portal.sdk.aliases import match_name
 
+NAME_SCOPES: dict[type, str] = {
+    Definition: "playbook", Recovery: "recovery", Trigger: "trigger", DecisionRule: "decision", Targets: "targets",
+    Approvals: "approvals", Check: "check", ChecklistItem: "item",
+}  # fmt: skip
 ROLE_FIELDS = frozenset({"role", "roles", "reviewers", "told_after"})
 SLUG_FIELDS = frozenset({"signal", "turns_on", "turns_off", "if_it_fails", "playbook"})
 SCOPE_FIELDS = frozenset({"organisations", "services"})
@@ -38,7 +44,7 @@ class Describer:
     role_names: Mapping[str, str]
 
     def list_fields(self, path: str, group: Any) -> dict[str, Field]:
-        """Return all fields of a dataclass by name. A step's check and parameters count as fields of the step."""
+        """Return all fields of a dataclass by stored name. A step's check and parameters count as its fields."""
         values = _get_content(group)
         leading: dict[str, Field] = {}
         replaced: set[str] = set()
@@ -50,7 +56,7 @@ class Describer:
             leading, replaced = list_provider_fields(group), {"role", "action", "parameters"}
         elif isinstance(group, Check):
             leading, replaced = list_provider_fields(group), {"role", "name", "parameters"}
-            values |= {"method": "" if group.use else group.method, "holds_minutes": group.holds_minutes or None}
+            values |= {"method": "" if group.use else group.method, "holds_minutes": group.stable_minutes or None}
         elif isinstance(group, Trigger):
             leading, replaced = list_provider_fields(group), {"use", "parameters"}
         elif isinstance(group, Approvals):
@@ -151,4 +157,5 @@ def to_comparable(value: object) -> str:
 def _get_content(group: Any) -> dict[str, Any]:
     if isinstance(group, Mapping):
         return dict(group)
-    return {field.name: getattr(group, field.name) for field in fields(group) if field.compare}
+    scope = "step" if isinstance(group, Step) else NAME_SCOPES.get(type(group), "")
+    return {get_stored_name(field.name, scope): getattr(group, field.name) for field in fields(group) if field.compare}

@@ -92,7 +92,7 @@ class RiskAssessor:
 
     def _assess_steps(self, *steps: Step) -> ChangeRisk | None:
         """Return the risk of changing these steps. A step without an effect of its own checks or prepares another."""
-        impacts = get_playbook_impacts(replace(self.new, steps=steps, losses=()), get_installed_catalogue())
+        impacts = get_playbook_impacts(replace(self.new, steps=steps, data_loss=()), get_installed_catalogue())
         if impacts:
             return next(risk for impact, risk in IMPACT_RISKS.items() if impact in impacts)
         if all(map(_is_message, steps)):

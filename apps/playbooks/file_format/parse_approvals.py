@@ -58,8 +58,8 @@ def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
         defaults,
         due_minutes=fields.read_integer("due_minutes", 1, MAX_WAIT_MINUTES) or defaults.due_minutes,
         expires_minutes=fields.read_integer("expires_minutes", 1, MAX_WAIT_MINUTES) or defaults.expires_minutes,
-        told_after=fields.read_slugs("notify_afterwards") or defaults.told_after,  # roles to notify
-        ladder=_parse_escalation_policy(fields) or defaults.ladder,  # whom to notify while no one decides
+        notify_afterwards=fields.read_slugs("notify_afterwards") or defaults.notify_afterwards,
+        escalation_policy=_parse_escalation_policy(fields) or defaults.escalation_policy,
     )
     if "all_of" in fields.nodes or "any_of" in fields.nodes:  # otherwise, the approvers are inherited from `defaults`
         rule = replace(rule, all_of=all_of, any_of=any_of, needed=needed or 1)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 
 from apps.approvals.rules import normalise_severity
-from apps.playbooks.definition.field_names import get_standard_name
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
 from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel
@@ -81,9 +80,9 @@ def parse_recovery(fields: FieldReader) -> Recovery | None:
         return None
     recovery_fields = FieldReader(node, fields.context, "“recovery”")
     recovery = Recovery(
-        usual_minutes=recovery_fields.read_integer("expected_minutes", 0, MAX_TARGET_MINUTES),
+        expected_minutes=recovery_fields.read_integer("expected_minutes", 0, MAX_TARGET_MINUTES),
         downtime_minutes=recovery_fields.read_integer("downtime_minutes", 0, MAX_TARGET_MINUTES),
-        reach=recovery_fields.read_choice("scope", RollbackScope, RollbackScope.APPLICATION),
+        scope=recovery_fields.read_choice("scope", RollbackScope, RollbackScope.APPLICATION),
         data_loss=recovery_fields.read_choice("data_loss", DataLoss, DataLoss.NEVER),
         impact=recovery_fields.read_text("impact", max_length=MAX_TEXT_LENGTH),
         best_for=recovery_fields.read_text("best_for", max_length=MAX_TEXT_LENGTH),
@@ -98,10 +97,7 @@ def parse_targets(fields: FieldReader) -> Targets | None:
     if node is None:
         return None
     target_fields = FieldReader(node, fields.context, "“targets”")
-    minutes = {}
-    for attribute in Targets.__dataclass_fields__:
-        yaml_name = get_standard_name(attribute, "targets")
-        minutes[attribute] = target_fields.read_integer(yaml_name, minimum=1, maximum=MAX_TARGET_MINUTES)
+    minutes = {name: target_fields.read_integer(name, 1, MAX_TARGET_MINUTES) for name in Targets.__dataclass_fields__}
     target_fields.finish()
     has_any_target = any(value is not None for value in minutes.values())
     return Targets(**minutes) if has_any_target else None
@@ -121,7 +117,7 @@ def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
         text=fields.read_text("text", max_length=MAX_TEXT_LENGTH),
         signal=fields.read_text("signal"),
         above=fields.read_number("above"),
-        above_usual_percent=fields.read_number("above_baseline_percent"),
+        above_baseline_percent=fields.read_number("above_baseline_percent"),
         for_minutes=fields.read_integer("for_minutes", 0, MAX_TARGET_MINUTES),
         within_minutes=fields.read_integer("within_minutes", 1, MAX_TARGET_MINUTES),
         level=fields.read_choice("level", TriggerLevel, TriggerLevel.CRITICAL) if "level" in fields.nodes else None,
@@ -149,23 +145,25 @@ def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
     fields = FieldReader(node, context, "A decision rule")
     rule = DecisionRule(
         issue=fields.read_text("issue", required=True, max_length=MAX_TEXT_LENGTH),
-        wrong=fields.read_choices("symptoms", Symptom),
-        above_percent=fields.read_number("affected_users_above_percent"),
-        up_to_percent=fields.read_number("affected_users_up_to_percent"),
+        symptoms=fields.read_choices("symptoms", Symptom),
+        affected_users_above_percent=fields.read_number("affected_users_above_percent"),
+        affected_users_up_to_percent=fields.read_number("affected_users_up_to_percent"),
         error_rate_above_percent=fields.read_number("error_rate_above_percent"),
         error_rate_up_to_percent=fields.read_number("error_rate_up_to_percent"),
-        fix_above_minutes=fields.read_integer("time_to_fix_above_minutes", 1, MAX_TARGET_MINUTES),
+        time_to_fix_above_minutes=fields.read_integer("time_to_fix_above_minutes", 1, MAX_TARGET_MINUTES),
         no_workaround=fields.read_boolean("no_workaround"),
         # Keep an unrecognised severity as written, so that it is reported below.
         severity=normalise_severity(fields.read_text("severity")) or fields.read_text("severity"),
-        choose=fields.read_choice("recommendation", Recommendation, Recommendation.THIS),
+        recommendation=fields.read_choice("recommendation", Recommendation, Recommendation.THIS),
         respond_minutes=fields.read_integer("respond_minutes", 0, MAX_TARGET_MINUTES),
         line=node.line,
     )
     fields.finish()
     if rule.severity and rule.severity not in SEVERITIES:
         context.report(fields.nodes["severity"], f"“severity” must be one of: {', '.join(SEVERITIES)}.")
-    _validate_percent_range(fields, "affected_users", rule.above_percent, rule.up_to_percent)
+    _validate_percent_range(
+        fields, "affected_users", rule.affected_users_above_percent, rule.affected_users_up_to_percent
+    )
     _validate_percent_range(fields, "error_rate", rule.error_rate_above_percent, rule.error_rate_up_to_percent)
     return rule
 

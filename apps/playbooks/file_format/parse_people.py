@@ -131,7 +131,7 @@ def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) 
         role=fields.read_slug("role"),
         due_minutes=fields.read_integer("due_minutes", 1, 90 * 24 * 60),
         due_business_days=fields.read_integer("due_business_days", 1, 90),
-        proven_by=fields.read_text("verified_by"),
+        verified_by=fields.read_text("verified_by"),
     )
     fields.finish()
     if item.due_minutes and item.due_business_days:

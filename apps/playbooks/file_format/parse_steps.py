@@ -101,15 +101,15 @@ def _parse_common_fields(fields: FieldReader) -> Step:
     return Step(
         name=fields.read_text("name", required=True),
         on_failure=fields.read_choice("on_failure", OnFailure, default_on_failure),
-        usual_seconds=fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
-        gives_up_seconds=fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
-        losses=parse_losses(fields),
+        expected_seconds=fields.read_integer("expected_seconds", 0, MAX_STEP_SECONDS),
+        timeout_seconds=fields.read_integer("timeout_seconds", 1, MAX_STEP_SECONDS),
+        data_loss=parse_losses(fields),
         approvals=parse_approvals.parse_step_rule(fields),
         only_if=_parse_conditions(fields),
-        if_it_fails=fields.read_slug("fallback_playbook"),
-        turns_on=fields.read_slug("enables"),
-        turns_off=fields.read_slug("disables"),
-        replaces=fields.read_text("original_instructions", max_length=MAX_TEXT_LENGTH),
+        fallback_playbook=fields.read_slug("fallback_playbook"),
+        enables=fields.read_slug("enables"),
+        disables=fields.read_slug("disables"),
+        original_instructions=fields.read_text("original_instructions", max_length=MAX_TEXT_LENGTH),
         line=fields.node.line,
     )
 
@@ -180,7 +180,7 @@ def _parse_check(node: Node, context: ParseContext) -> Check:
     within_seconds = fields.read_integer("within_seconds", minimum=1, maximum=MAX_STEP_SECONDS) or CHECK_WITHIN_SECONDS
     stable_minutes = fields.read_integer("stable_minutes", minimum=1, maximum=MAX_STEP_SECONDS // 60) or 0
     base_check = _parse_provider_check(fields) if "use" in fields.nodes else _parse_http_check(fields)
-    check = replace(base_check, within_seconds=within_seconds, holds_minutes=stable_minutes)
+    check = replace(base_check, within_seconds=within_seconds, stable_minutes=stable_minutes)
     fields.finish()
     target_fields = [name for name in CHECK_TARGET_FIELDS if name in fields.nodes]
     if fields.is_mapping and len(target_fields) != 1:
@@ -200,8 +200,8 @@ def _parse_http_check(fields: FieldReader) -> Check:
         method=_parse_method(fields),
         status=fields.read_integer("status", 100, 599),
         contains=fields.read_text("contains", max_length=MAX_TEXT_LENGTH, template=True),
-        header=_parse_expected_headers(fields),
-        json=_parse_expected_json(fields),
+        expected_headers=_parse_expected_headers(fields),
+        expected_json=_parse_expected_json(fields),
     )
 
 
@@ -282,7 +282,7 @@ def _parse_manual_step(fields: FieldReader, common: Step) -> Step:
         instructions=instructions,
         evidence=fields.read_boolean("evidence"),
         risk=fields.read_choice("risk", Risk, Risk.SAFE),
-        restores=fields.read_boolean("restores_database"),
-        changes=fields.read_text("effect", max_length=MAX_TEXT_LENGTH),
+        restores_database=fields.read_boolean("restores_database"),
+        effect=fields.read_text("effect", max_length=MAX_TEXT_LENGTH),
         expect=fields.read_text("expect", max_length=MAX_TEXT_LENGTH),
     )

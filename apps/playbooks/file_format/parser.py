@@ -6,9 +6,9 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from apps.playbooks.definition import field_names, playbook
+from apps.playbooks.definition import field_names
 from apps.playbooks.definition.guidance import Applicability
-from apps.playbooks.definition.plain_field import PlainField
+from apps.playbooks.definition.plain_field import PlainField, get_declared_fields
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format import parse_approvals, parse_guidance, parse_people, parse_steps
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
@@ -70,13 +70,13 @@ def _parse_definition(root: Node) -> Definition:
     context.inputs = {declaration.name: declaration for declaration in inputs}
     used_ids: set[str] = set()  # item IDs must be unique across checklists and verification stages
     approvals, by_severity = parse_approvals.parse_playbook_rules(fields)
-    definition = playbook.Definition(
+    definition = Definition(
         slug=fields.read_slug("slug", required=True),
         name=fields.read_text("name", required=True),
         **_parse_plain_fields(fields),
         links=parse_guidance.parse_links(fields),
         contacts=parse_guidance.parse_contacts(fields),
-        fits=_parse_applicability(fields),
+        applies_to=_parse_applicability(fields),
         recovery=parse_guidance.parse_recovery(fields),
         triggers=parse_guidance.parse_triggers(fields),
         decisions=parse_guidance.parse_decisions(fields),
@@ -84,7 +84,7 @@ def _parse_definition(root: Node) -> Definition:
         approvals=approvals,
         approvals_by_severity=by_severity,
         inputs=inputs,
-        losses=parse_steps.parse_losses(fields),
+        data_loss=parse_steps.parse_losses(fields),
         steps=parse_steps.parse_step_list(fields),
         messages=parse_people.parse_messages(fields),
         checklists=parse_people.parse_checklists(fields, used_ids),
@@ -101,13 +101,11 @@ def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
     """Parse the top-level fields that hold a scalar or a list of strings, as keyword arguments for `Definition`."""
     custom_parsers = {"summary": _parse_summary, "language": parse_guidance.parse_language}
     values: dict[str, object] = {}
-    for name, plain_field in playbook.get_plain_fields().items():
+    for name, plain_field in get_declared_fields(Definition).items():
         if name in custom_parsers:
             values[name] = custom_parsers[name](fields)
         else:
-            read_field = PLAIN_FIELD_READERS[plain_field.kind]
-            yaml_name = field_names.get_standard_name(name)
-            values[name] = read_field(fields, yaml_name, plain_field)
+            values[name] = PLAIN_FIELD_READERS[plain_field.kind](fields, name, plain_field)
     return values
 
 

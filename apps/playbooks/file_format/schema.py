@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import Any
 
 from apps.playbooks.definition import playbook
-from apps.playbooks.definition.field_names import ROOT_SCOPE, get_child_scope, get_standard_name
+from apps.playbooks.definition.field_names import ROOT_SCOPE, get_child_scope, get_standard_name, get_stored_name
 from apps.playbooks.definition.guidance import Targets
 from apps.playbooks.definition.plain_field import PlainField
 from apps.playbooks.definition.playbook import CONNECTION_ROLES, MAX_TARGET_MINUTES, SEVERITIES
@@ -152,7 +152,10 @@ def _special_field_schemas() -> dict[str, Any]:
         "triggers": _array_schema({"anyOf": [TEXT_SCHEMA, _trigger_schema()]}),
         "decisions": _array_schema(_decision_schema()),
         "targets": _object_schema(
-            {name: _integer_schema(1, MAX_TARGET_MINUTES) for name in Targets.__dataclass_fields__}
+            {
+                get_stored_name(name, "targets"): _integer_schema(1, MAX_TARGET_MINUTES)
+                for name in Targets.__dataclass_fields__
+            }
         ),
         "approvals": _approvals_schema(),
         "inputs": _map_schema(_input_schema(), "^[a-z][a-z0-9_]{0,39}$"),

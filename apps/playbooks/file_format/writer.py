@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.playbooks.definition import playbook
-from apps.playbooks.definition.field_names import to_standard_names
+from apps.playbooks.definition.field_names import get_standard_name, get_stored_name, to_standard_names
 from apps.playbooks.definition.guidance import Checklist, ChecklistItem, DecisionRule, Link, Recovery, Trigger
 from apps.playbooks.definition.playbook import (
     CHECK_WITHIN_SECONDS,
@@ -53,7 +53,7 @@ def to_yaml(definition: Definition) -> str:
 def to_document(definition: Definition) -> dict[str, Any]:
     """Return the playbook as dicts, lists and scalars under the stored field names, omitting default values."""
     plain_values = {
-        name: _omit_default(getattr(definition, name), plain_field.default)
+        name: _omit_default(getattr(definition, get_standard_name(name)), plain_field.default)
         for name, plain_field in playbook.get_plain_fields().items()
     }
     all_values = plain_values | _serialize_special_fields(definition)
@@ -68,14 +68,16 @@ def _serialize_special_fields(definition: Definition) -> dict[str, Any]:
         "name": definition.name,
         "links": [_serialize_link(link) for link in definition.links],
         "contacts": [_omit_empty(vars(contact)) for contact in definition.contacts],
-        "fits": _omit_empty({"organisations": definition.fits.organisations, "services": definition.fits.services}),
+        "fits": _omit_empty(
+            {"organisations": definition.applies_to.organisations, "services": definition.applies_to.services}
+        ),
         "recovery": _serialize_recovery(definition.recovery),
         "triggers": [_serialize_trigger(trigger) for trigger in definition.triggers],
         "decisions": [_serialize_decision(rule) for rule in definition.decisions],
-        "targets": _omit_empty(vars(definition.targets)) if definition.targets else None,
+        "targets": _serialize_fields(vars(definition.targets), "targets") if definition.targets else None,
         "approvals": _serialize_approvals(definition),
         "inputs": {declaration.name: _serialize_input(declaration) for declaration in definition.inputs},
-        "losses": _serialize_losses(definition.losses),
+        "losses": _serialize_losses(definition.data_loss),
         "steps": [serialize_step(step) for step in definition.steps],
         "verification": [_serialize_stage(stage) for stage in definition.verification],
         "messages": [_omit_empty(vars(message)) for message in definition.messages],
@@ -105,23 +107,23 @@ def serialize_step(step: Step) -> dict[str, Any]:
             {
                 "evidence": _omit_default(step.evidence, False),
                 "risk": _omit_default(step.risk, Risk.SAFE),
-                "restores": _omit_default(step.restores, False),
-                "changes": step.changes,
+                "restores": _omit_default(step.restores_database, False),
+                "changes": step.effect,
                 "expect": step.expect,
             }
         )
     return fields | _omit_empty(
         {
-            "losses": _serialize_losses(step.losses),
+            "losses": _serialize_losses(step.data_loss),
             "on_failure": _omit_default(step.on_failure, default_on_failure),
-            "usual_seconds": step.usual_seconds,
-            "gives_up_seconds": step.gives_up_seconds,  # the timeout
+            "usual_seconds": step.expected_seconds,
+            "gives_up_seconds": step.timeout_seconds,
             "approvals": _serialize_rule(step.approvals, Approvals()) if step.approvals else None,
             "only_if": [str(condition) for condition in step.only_if],
-            "if_it_fails": step.if_it_fails,  # the fallback playbook's slug
-            "turns_on": step.turns_on,
-            "turns_off": step.turns_off,
-            "replaces": step.replaces,  # the manual instructions that this step automates
+            "if_it_fails": step.fallback_playbook,
+            "turns_on": step.enables,
+            "turns_off": step.disables,
+            "replaces": step.original_instructions,
         }
     )
 
@@ -134,15 +136,15 @@ def _serialize_check(check: Check) -> dict[str, Any]:
             "method": _omit_default(check.method, "GET"),
             "status": check.status,
             "contains": check.contains,
-            "header": dict(check.header),
+            "header": dict(check.expected_headers),
             "use": check.use,
             "with": _to_builtin_types(check.parameters),
             "within_seconds": _omit_default(check.within_seconds, CHECK_WITHIN_SECONDS),
-            "holds_minutes": _omit_default(check.holds_minutes, 0),  # how long the check must keep passing
+            "holds_minutes": _omit_default(check.stable_minutes, 0),
         }
     )
-    if check.json is not None:  # written even if it is empty
-        fields["json"] = _to_builtin_types(check.json)
+    if check.expected_json is not None:  # written even if it is empty
+        fields["json"] = _to_builtin_types(check.expected_json)
     return fields
 
 
@@ -172,10 +174,10 @@ def _serialize_rule(rule: Approvals, defaults: Approvals) -> dict[str, Any]:
         fields["due_minutes"] = rule.due_minutes
     if rule.expires_minutes != defaults.expires_minutes:
         fields["expires_minutes"] = rule.expires_minutes
-    if rule.told_after != defaults.told_after:  # the roles to notify afterwards
-        fields["told_after"] = list(rule.told_after)
-    if rule.ladder != defaults.ladder:  # the escalation policy
-        fields["ladder"] = [{"minutes": level.minutes, "roles": list(level.roles)} for level in rule.ladder]
+    if rule.notify_afterwards != defaults.notify_afterwards:
+        fields["told_after"] = list(rule.notify_afterwards)
+    if rule.escalation_policy != defaults.escalation_policy:
+        fields["ladder"] = [{"minutes": level.minutes, "roles": list(level.roles)} for level in rule.escalation_policy]
     return fields
 
 
@@ -183,7 +185,7 @@ def _serialize_trigger(trigger: Trigger) -> str | dict[str, Any]:
     """Serialize a trigger as a mapping, with its parameters under "with", or as a string if it has only text."""
     attributes = dict(vars(trigger))
     attributes["with"] = _to_builtin_types(attributes.pop("parameters"))
-    fields = _omit_empty(attributes)
+    fields = _serialize_fields(attributes, "trigger")
     return trigger.text if fields.keys() == {"text"} else fields
 
 
@@ -195,20 +197,20 @@ def _serialize_link(link: Link) -> str | dict[str, Any]:
 def _serialize_recovery(recovery: Recovery | None) -> dict[str, Any] | None:
     if recovery is None:
         return None
-    optional_fields = _omit_empty({**vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)})
-    # "reach" is how much is rolled back. It is written even if it is the default, so that the mapping is never empty.
-    return {"reach": str(recovery.reach), **optional_fields}
+    # The scope comes first. It is written even if it is the default, so that the mapping is never empty.
+    fields = {"scope": recovery.scope, **vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)}
+    return _serialize_fields(fields, "recovery")
 
 
 def _serialize_decision(rule: DecisionRule) -> dict[str, Any]:
     """Serialize a row of the decision matrix, omitting defaults. By default, a row recommends this playbook."""
     fields = {
         **vars(rule),
-        "choose": _omit_default(rule.choose, Recommendation.THIS),
+        "recommendation": _omit_default(rule.recommendation, Recommendation.THIS),
         "no_workaround": _omit_default(rule.no_workaround, False),
     }
     del fields["line"]  # the source position is not part of the content
-    return _omit_empty(fields)
+    return _serialize_fields(fields, "decision")
 
 
 def _serialize_stage(stage: Stage) -> dict[str, Any]:
@@ -238,7 +240,12 @@ def _serialize_losses(losses: tuple[Loss, ...]) -> list[dict[str, Any]]:
 
 
 def _serialize_items(items: tuple[ChecklistItem, ...]) -> list[dict[str, Any]]:
-    return [_omit_empty(vars(item)) for item in items]
+    return [_serialize_fields(vars(item), "item") for item in items]
+
+
+def _serialize_fields(attributes: Mapping[str, object], scope: str) -> dict[str, Any]:
+    """Return the attributes that are not empty under their stored names."""
+    return {get_stored_name(name, scope): value for name, value in _omit_empty(attributes).items()}
 
 
 def _omit_default(value: object, default: object) -> object:

@@ -46,9 +46,9 @@ def _iter_role_references(definition: Definition) -> Iterator[tuple[str, str, st
     for path, rule in iter_approval_rules(definition):
         for role in rule.roles:
             yield path, role, "approvals"
-        for role in rule.told_after:
+        for role in rule.notify_afterwards:
             yield path, role, "notify_afterwards"
-        for level in rule.ladder:
+        for level in rule.escalation_policy:
             for role in level.roles:
                 yield path, role, "escalation_policy"
     for role in definition.reviewers:
@@ -70,7 +70,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
     unapproved_severities = [
         severity
         for severity, rule in definition.approvals_by_severity.items()
-        if rule.needs_no_approval and not rule.told_after  # `told_after` holds the notify_afterwards roles
+        if rule.needs_no_approval and not rule.notify_afterwards
     ]
     if unapproved_severities:
         message = f"At {', '.join(unapproved_severities)}, this playbook starts without approval or notification."
@@ -199,9 +199,9 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
     if holders is None:
         return
     for path, rule in iter_approval_rules(definition):
-        for escalation_level in rule.ladder:
+        for escalation_level in rule.escalation_policy:
             yield from _check_recipients(path, holders, escalation_level.roles, escalation_level.minutes)
-        notified_afterwards = rule.told_after
+        notified_afterwards = rule.notify_afterwards
         yield from _check_recipients(path, holders, notified_afterwards, escalation_minutes=None)
 
 
@@ -241,7 +241,7 @@ def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> It
 def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if an approval request expires before approvals are due or before its last escalation level."""
     for path, rule in iter_approval_rules(definition):
-        escalation_levels = rule.ladder
+        escalation_levels = rule.escalation_policy
         if rule.due_minutes is not None and rule.due_minutes >= rule.expires_minutes:
             due, expiry = rule.due_minutes, rule.expires_minutes
             message = f"Approvals are due after {due} min, but the request expires after {expiry} min."

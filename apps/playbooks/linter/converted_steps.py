@@ -50,7 +50,7 @@ def check_destructive_alternatives(definition: Definition, catalogue: Catalogue)
     for (_, previous), (position, step) in pairwise(enumerate_steps(definition)):
         if not (isinstance(previous, ActionStep) and isinstance(step, ActionStep)):
             continue
-        are_converted = previous.replaces and step.replaces  # `replaces` holds the original commands
+        are_converted = previous.original_instructions and step.original_instructions
         are_destructive = is_destructive(previous, catalogue) and is_destructive(step, catalogue)
         has_same_connection = previous.role == step.role
         has_same_conditions = previous.only_if == step.only_if
@@ -83,7 +83,7 @@ def check_command_provider_connected(definition: Definition, catalogue: Catalogu
 
 def _get_original_command_providers(step: ActionStep) -> dict[str, str]:
     """Return the name, by slug, of each provider whose CLI command was converted to this step's action."""
-    original_script = Script(step.replaces)
+    original_script = Script(step.original_instructions)
     providers = {}
     for recognised_command in original_script.matches.values():
         declaration = recognised_command.declaration

@@ -33,7 +33,7 @@ def is_destructive(step: Step, catalogue: Catalogue) -> bool:
 
 def is_data_restore(step: Step, catalogue: Catalogue) -> bool:
     """Return True if the step replaces user data."""
-    if isinstance(step, HumanStep) and step.restores:
+    if isinstance(step, HumanStep) and step.restores_database:
         return True
     if not is_destructive(step, catalogue):
         return False

@@ -75,14 +75,14 @@ def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> 
     """Warn if a checklist item's `proven_by` does not name an action or check step."""
     step_names = {step.name for step in definition.steps if isinstance(step, CheckStep | ActionStep)}
     for path, item in iter_checklist_items(definition):
-        if item.proven_by and item.proven_by not in step_names:
-            message = f"verified_by of “{item.text}” refers to unknown step “{item.proven_by}”."
+        if item.verified_by and item.verified_by not in step_names:
+            message = f"verified_by of “{item.text}” refers to unknown step “{item.verified_by}”."
             yield warning("leads_nowhere", path, message, "Use the exact name of an action or check step.")
 
 
 def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a `records` entry is too long for the checklist item that it becomes."""
-    for index, text in enumerate(definition.records):
+    for index, text in enumerate(definition.documentation_tasks):
         if len(text) > MAX_ITEM_LENGTH:
             message = f"This entry has {len(text)} characters and will be truncated to {MAX_ITEM_LENGTH}."
             yield warning("cut_short", f"records[{index}]", message, "Shorten the entry to one sentence.")
@@ -90,11 +90,11 @@ def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterat
 
 def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str]]:
     """Yield the path and slug of every fallback and linked playbook."""
-    if definition.if_it_fails:
-        yield "if_it_fails", definition.if_it_fails
+    if definition.fallback_playbook:
+        yield "if_it_fails", definition.fallback_playbook
     for index, step in enumerate(definition.steps):
-        if step.if_it_fails:
-            yield f"steps[{index}].if_it_fails", step.if_it_fails
+        if step.fallback_playbook:
+            yield f"steps[{index}].if_it_fails", step.fallback_playbook
     for index, link in enumerate(definition.links):
         if link.playbook and link.playbook != definition.slug:
             yield f"links[{index}]", link.playbook

@@ -150,9 +150,9 @@ def _find_loss_reason(definition: Definition, catalogue: Catalogue) -> _LossReas
         if is_data_restore(step, catalogue):
             return _LossReason(f"step {position} overwrites user data", "restore")
         connection_role = getattr(step, "role", "")
-        if step.losses and connection_role not in NO_USER_DATA_ROLES:
+        if step.data_loss and connection_role not in NO_USER_DATA_ROLES:
             return _LossReason(f"step {position} declares data loss", "step")
-    return _LossReason("the playbook declares data loss", "playbook") if definition.losses else None
+    return _LossReason("the playbook declares data loss", "playbook") if definition.data_loss else None
 
 
 def check_resolution_after_verification(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

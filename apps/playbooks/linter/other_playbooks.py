@@ -39,7 +39,7 @@ def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterato
     for slug, peer in playbooks.items():
         if peer is None or slug == definition.slug or peer.kind is not definition.kind:
             continue
-        if services_overlap(definition.fits.services, peer.fits.services):
+        if services_overlap(definition.applies_to.services, peer.applies_to.services):
             yield peer
 
 
@@ -68,21 +68,21 @@ def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) ->
 
 
 def _get_rollback_scope(definition: Definition) -> RollbackScope:
-    return definition.recovery.reach if definition.recovery else RollbackScope.APPLICATION
+    return definition.recovery.scope if definition.recovery else RollbackScope.APPLICATION
 
 
 def _thresholds_conflict(trigger: Trigger, other: Trigger) -> bool:
     """Return True if two triggers of one level differ in threshold or window. The caller matches their signals."""
     is_measured = trigger.signal != ""  # otherwise the trigger is only descriptive text
     both_absolute = trigger.above is not None and other.above is not None
-    both_relative = trigger.above_usual_percent is not None and other.above_usual_percent is not None
+    both_relative = trigger.above_baseline_percent is not None and other.above_baseline_percent is not None
     are_comparable = is_measured and trigger.level == other.level and (both_absolute or both_relative)
     return are_comparable and _get_threshold(trigger) != _get_threshold(other)
 
 
 def _get_threshold(trigger: Trigger) -> tuple[float | None, ...]:
     """Return the trigger's absolute threshold, relative threshold and windows."""
-    relative = trigger.above_usual_percent if trigger.above is None else None
+    relative = trigger.above_baseline_percent if trigger.above is None else None
     return trigger.above, relative, trigger.for_minutes or None, trigger.within_minutes or None
 
 
@@ -93,7 +93,7 @@ def _normalise_signal(trigger: Trigger) -> str:
 def _format_threshold(trigger: Trigger) -> str:
     """Format a trigger's threshold and window: "above 5 for 10 min"."""
     threshold = (
-        f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent}% above baseline"
+        f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_baseline_percent}% above baseline"
     )
     duration = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
     window = f" within {trigger.within_minutes} min" if trigger.within_minutes else ""
@@ -164,7 +164,7 @@ def _find_overlapping_recommendation(definition: Definition, peer: Definition, s
     peer_rules = _list_rules_recommending(peer, severity)
     for own_rule in own_rules:
         for peer_rule in peer_rules:
-            shared_symptoms = set(own_rule.wrong) & set(peer_rule.wrong)
+            shared_symptoms = set(own_rule.symptoms) & set(peer_rule.symptoms)
             if shared_symptoms and rules_overlap(own_rule, peer_rule):
                 return own_rule
     return None
@@ -172,7 +172,7 @@ def _find_overlapping_recommendation(definition: Definition, peer: Definition, s
 
 def _list_rules_recommending(definition: Definition, severity: str) -> list[DecisionRule]:
     """Return the playbook's decision rules that recommend running it ("this") rather than, say, a hotfix."""
-    return [rule for rule in definition.decisions if rule.severity == severity and rule.choose == "this"]
+    return [rule for rule in definition.decisions if rule.severity == severity and rule.recommendation == "this"]
 
 
 def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:

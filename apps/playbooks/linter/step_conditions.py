@@ -40,7 +40,7 @@ def check_conditions_satisfiable(definition: Definition, catalogue: Catalogue) -
             values = dict.fromkeys(value for condition in conflict for value in condition.values)
             advice = f"To accept either value, use one “is any of” condition: {Condition(fact, any_of=tuple(values))}."
         # The planner keeps a cleanup step regardless of its conditions if the setting would otherwise stay enabled.
-        problem = "has conditions that are never met" if step.turns_off else "can never run"
+        problem = "has conditions that are never met" if step.disables else "can never run"
         clauses = " and ".join(condition.describe() for condition in conflict)
         message = f"Step {index + 1}, “{step.name}”, {problem}: it is impossible that {clauses}."
         yield error("never_runs", path, message, advice)

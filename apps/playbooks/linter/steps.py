@@ -95,7 +95,7 @@ def check_prefix_not_wildcard(definition: Definition, catalogue: Catalogue) -> I
 def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a destructive step declares no loss for approvers to accept."""
     for position, step in enumerate_actions(definition):
-        if step.losses or definition.losses:
+        if step.data_loss or definition.data_loss:
             continue
         # A provider can describe the loss itself, as fixed text (`lost`) or in a preview (`reports_loss`).
         undescribed_actions = [
@@ -124,7 +124,7 @@ def check_messages_non_blocking(definition: Definition, catalogue: Catalogue) ->
 def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a check may fail without stopping the run and no checklist item covers it."""
     # An item that is `proven_by` a step stays on the checklist unless that step succeeded.
-    covered_steps = {item.proven_by for _, item in iter_checklist_items(definition)}
+    covered_steps = {item.verified_by for _, item in iter_checklist_items(definition)}
     for position, step in enumerate_steps(definition):
         if isinstance(step, CheckStep) and step.on_failure is OnFailure.CONTINUE and step.name not in covered_steps:
             message = f"Step {position} is a check whose failure is ignored."
@@ -189,24 +189,24 @@ REOPENING_ACTIONS = {"hosting.maintenance_on": "hosting.maintenance_off", "hosti
 def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a step enables a temporary state, such as maintenance mode, that no later step disables."""
     for index, step in enumerate(definition.steps):
-        if step.turns_on and not _find_off_steps(definition, step.turns_on, index):
-            turned_off_earlier = any(other.turns_off == step.turns_on for other in definition.steps[:index])
+        if step.enables and not _find_off_steps(definition, step.enables, index):
+            turned_off_earlier = any(other.disables == step.enables for other in definition.steps[:index])
             message = (
-                f"“{step.turns_on}” is disabled before step {index + 1} enables it, so it stays enabled."
+                f"“{step.enables}” is disabled before step {index + 1} enables it, so it stays enabled."
                 if turned_off_earlier
-                else f"Step {index + 1} enables “{step.turns_on}”, but no step disables it."
+                else f"Step {index + 1} enables “{step.enables}”, but no step disables it."
             )
-            advice = f"Add a later step with disables: {step.turns_on}."
+            advice = f"Add a later step with disables: {step.enables}."
             fingerprint = [turned_off_earlier]  # the two messages count as different warnings
             yield warning("stays_on", f"steps[{index}].turns_on", message, advice, subject=fingerprint)
 
 
 def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a step disables a temporary state, such as maintenance mode, that no step enables."""
-    enabled_states = {step.turns_on for step in definition.steps}
+    enabled_states = {step.enables for step in definition.steps}
     for index, step in enumerate(definition.steps):
-        if step.turns_off and step.turns_off not in enabled_states:
-            message = f"Step {index + 1} disables “{step.turns_off}”, but no step enables it."
+        if step.disables and step.disables not in enabled_states:
+            message = f"Step {index + 1} disables “{step.disables}”, but no step enables it."
             yield warning(
                 "never_on", f"steps[{index}].turns_off", message, "Add a matching enables to an earlier step."
             )
@@ -215,9 +215,9 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
 def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a state such as maintenance mode may stay on, because the step that disables it has extra conditions."""
     for index, step in enumerate(definition.steps):
-        if not step.turns_on:
+        if not step.enables:
             continue
-        off_steps = _find_off_steps(definition, step.turns_on, index)
+        off_steps = _find_off_steps(definition, step.enables, index)
         if not off_steps:
             continue  # check_toggles_turned_off reports this
         always_turns_off = any(set(candidate.only_if).issubset(step.only_if) for _, candidate in off_steps)
@@ -228,11 +228,10 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
         off_index, off_step = off_steps[0]
         extra_condition = next(condition for condition in off_step.only_if if condition not in step.only_if)
         message = (
-            f"“{step.turns_on}” may stay enabled: "
-            f"step {off_index + 1} disables it only if {extra_condition.describe()}."
+            f"“{step.enables}” may stay enabled: step {off_index + 1} disables it only if {extra_condition.describe()}."
         )
         advice = "Use the same only_if on both steps."
-        fingerprint = [step.turns_on, off_step.only_if.index(extra_condition)]  # tells apart warnings on the same step
+        fingerprint = [step.enables, off_step.only_if.index(extra_condition)]  # tells apart warnings on the same step
         yield warning("may_stay_on", f"steps[{off_index}].only_if", message, advice, subject=fingerprint)
 
 
@@ -240,7 +239,7 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
     """Warn if a step enables maintenance mode or pauses the site and no later step reverses it."""
     last_index_by_use = {step.use: index for index, step in enumerate(definition.steps) if isinstance(step, ActionStep)}
     for index, step in enumerate(definition.steps):
-        if not isinstance(step, ActionStep) or step.turns_on:
+        if not isinstance(step, ActionStep) or step.enables:
             continue  # check_toggles_turned_off covers steps with turns_on
         reopening_action = REOPENING_ACTIONS.get(step.use)
         if not reopening_action:
@@ -253,4 +252,4 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
 
 def _find_off_steps(definition: Definition, name: str, after_index: int) -> list[tuple[int, Step]]:
     later_steps = enumerate(definition.steps[after_index + 1 :], start=after_index + 1)
-    return [(index, step) for index, step in later_steps if step.turns_off == name]
+    return [(index, step) for index, step in later_steps if step.disables == name]

@@ -71,7 +71,7 @@ def check_target_within_rto(definition: Definition, catalogue: Catalogue) -> Ite
 
 def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a trigger waits so long before firing that it misses the detection target. Warning levels are exempt."""
-    detection_target = definition.targets.notice_minutes if definition.targets else None
+    detection_target = definition.targets.detect_minutes if definition.targets else None
     if detection_target is None:
         return
     for index, trigger in enumerate(definition.triggers):
@@ -205,7 +205,7 @@ def estimate_approval_minutes(definition: Definition) -> int:
 
 def get_hold_minutes(definition: Definition) -> int:
     """Return the total time that checks must keep passing before the run completes."""
-    return sum(step.check.holds_minutes for step in definition.steps if isinstance(step, CheckStep))
+    return sum(step.check.stable_minutes for step in definition.steps if isinstance(step, CheckStep))
 
 
 def estimate_run_minutes(definition: Definition, catalogue: Catalogue) -> float:
@@ -213,7 +213,7 @@ def estimate_run_minutes(definition: Definition, catalogue: Catalogue) -> float:
     hosts = catalogue.get_hosts(definition)
     step_minutes = sum(_get_declared_seconds(step, catalogue, hosts) for step in definition.steps) / 60
     approval_minutes = sum(step.approvals.due_minutes or 0 for step in definition.steps if step.approvals)
-    author_estimate = definition.recovery.usual_minutes if definition.recovery else None  # for the whole playbook
+    author_estimate = definition.recovery.expected_minutes if definition.recovery else None  # for the whole playbook
     execution_minutes = max(step_minutes + approval_minutes, author_estimate or 0)
     monitoring_minutes = get_hold_minutes(definition)  # how long checks must keep passing
     return execution_minutes + monitoring_minutes
@@ -226,13 +226,13 @@ def _get_declared_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
     """
     if isinstance(step, ActionStep):
         return estimate_step_seconds(step, catalogue, hosts)
-    return step.usual_seconds or 0.0
+    return step.expected_seconds or 0.0
 
 
 def _get_worst_case_seconds(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> float:
     """Return the step's timeout, or its typical duration if it has none."""
     if isinstance(step, ActionStep) and step.is_message:
         # By default, a run continues if a message cannot be sent. Count only a timeout that the author has set.
-        explicit_timeout = step.gives_up_seconds
-        return explicit_timeout or step.usual_seconds or 0.0
-    return get_step_timeout_seconds(step, catalogue, hosts) or step.usual_seconds or 0.0
+        explicit_timeout = step.timeout_seconds
+        return explicit_timeout or step.expected_seconds or 0.0
+    return get_step_timeout_seconds(step, catalogue, hosts) or step.expected_seconds or 0.0

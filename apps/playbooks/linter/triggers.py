@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from itertools import combinations
 
 from apps.playbooks.definition.catalogue import Catalogue, ProviderCheck
+from apps.playbooks.definition.field_names import get_stored_name
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import BUILTIN_SIGNALS, CHECK_BY_SIGNAL
@@ -26,7 +27,7 @@ def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterat
         if not trigger.use:
             continue
         provider_checks = catalogue.get_checks(trigger.use)
-        has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+        has_threshold = trigger.above is not None or trigger.above_baseline_percent is not None
         if not provider_checks:
             problem = "is not a known check"
         elif has_threshold and not _includes_metric(provider_checks):
@@ -44,7 +45,7 @@ def _includes_metric(provider_checks: Iterable[ProviderCheck]) -> bool:
 def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a trigger has a threshold but no data source, so that it can never fire."""
     for index, trigger in enumerate(definition.triggers):
-        has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+        has_threshold = trigger.above is not None or trigger.above_baseline_percent is not None
         if not has_threshold or not trigger.signal:
             continue
         # Some signals need no `use`: the portal measures them itself, or knows which provider check does.
@@ -86,7 +87,7 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
     # Group the triggers by signal and kind of threshold, as in {("p95", "above"): {"warning": 0, "critical": 1}}.
     trigger_indexes: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for index, trigger in enumerate(definition.triggers):
-        for field_name in ("above", "above_usual_percent"):  # absolute and relative thresholds are compared separately
+        for field_name in ("above", "above_baseline_percent"):
             if trigger.level and getattr(trigger, field_name) is not None:
                 trigger_indexes[trigger.signal, field_name][trigger.level] = index
 
@@ -103,7 +104,8 @@ def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -
             )
             advice = "Set the warning threshold below the critical threshold."
             path = f"triggers[{warning_index}]"
-            yield warning("warns_too_late", path, message, advice, subject=[field_name, critical_value])
+            subject = [get_stored_name(field_name, "trigger"), critical_value]
+            yield warning("warns_too_late", path, message, advice, subject=subject)
 
 
 def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -131,19 +133,19 @@ def _list_overlapping_playbooks(definition: Definition, catalogue: Catalogue) ->
     """Return the organisation's other playbooks that apply to any of this playbook's services."""
     playbooks = catalogue.context.playbooks or {}
     peers = [peer for slug, peer in playbooks.items() if peer and slug != definition.slug]
-    return [peer for peer in peers if services_overlap(definition.fits.services, peer.fits.services)]
+    return [peer for peer in peers if services_overlap(definition.applies_to.services, peer.applies_to.services)]
 
 
 def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """Warn if a playbook that is not limited to specific services adds or changes a decision rule for all of them."""
     service_count = catalogue.context.service_count or 0
-    is_limited_to_services = bool(definition.fits.services)
+    is_limited_to_services = bool(definition.applies_to.services)
     if is_limited_to_services or service_count < 2:
         return
     playbooks = catalogue.context.playbooks or {}
     published = playbooks.get(definition.slug)
     # Rules that the published revision already applies to all services need no new warning.
-    rules_in_effect = published.decisions if published and not published.fits.services else ()
+    rules_in_effect = published.decisions if published and not published.applies_to.services else ()
     if any(rule not in rules_in_effect for rule in definition.decisions):
         yield warning(
             "decisions_for_all_services",

@@ -93,14 +93,14 @@ class Assessment:
         return frozenset(
             row.slug
             for row in self.matching_rows
-            if row.rule.choose == Recommendation.THIS and applies_at_severity(row, self.severity)
+            if row.rule.recommendation == Recommendation.THIS and applies_at_severity(row, self.severity)
         )
 
 
 def build_matrix(definitions: Iterable[Definition]) -> tuple[MatrixRow, ...]:
     """Return all rows, strictest first and otherwise in playbook order."""
     rows = (
-        MatrixRow(rule, definition.slug, definition.name, definition.fits.services)
+        MatrixRow(rule, definition.slug, definition.name, definition.applies_to.services)
         for definition in definitions
         for rule in definition.decisions
     )
@@ -134,7 +134,7 @@ def assess(matrix: Sequence[MatrixRow], symptoms: Symptoms) -> Assessment:
             rows_in_force.append(row)
     rows_with_severity = [row for row in rows_in_force if row.rule.severity]
     severity = rows_with_severity[0].rule.severity if rows_with_severity else ""
-    recommendations = frozenset(row.rule.choose for row in rows_in_force if applies_at_severity(row, severity))
+    recommendations = frozenset(row.rule.recommendation for row in rows_in_force if applies_at_severity(row, severity))
 
     # A rule with a range cannot match while the value is unknown, so tell the user which values would help.
     rows_using_percent = [row for row in matrix if _has_percent_range(row.rule)]
@@ -164,14 +164,14 @@ def rule_matches(rule: DecisionRule, symptoms: Symptoms) -> bool:
     """Return True if the rule matches the symptoms. An unknown time to fix counts as no fix expected."""
     if not _matches_symptom(rule, symptoms):
         return False
-    if not _is_in_range(symptoms.percent, rule.above_percent, rule.up_to_percent):
+    if not _is_in_range(symptoms.percent, rule.affected_users_above_percent, rule.affected_users_up_to_percent):
         return False
     if not _is_in_range(symptoms.error_percent, rule.error_rate_above_percent, rule.error_rate_up_to_percent):
         return False
     if rule.no_workaround and symptoms.workaround:
         return False
-    if rule.fix_above_minutes and symptoms.fix_minutes is not None:
-        return symptoms.fix_minutes > rule.fix_above_minutes
+    if rule.time_to_fix_above_minutes and symptoms.fix_minutes is not None:
+        return symptoms.fix_minutes > rule.time_to_fix_above_minutes
     return True
 
 
@@ -195,7 +195,11 @@ def get_percent_boundaries(matrix: Iterable[MatrixRow]) -> tuple[float, ...]:
 
     All values between two boundaries are assessed alike, so users need no more precise estimate.
     """
-    limits = {limit for row in matrix for limit in (row.rule.above_percent, row.rule.up_to_percent)}
+    limits = {
+        limit
+        for row in matrix
+        for limit in (row.rule.affected_users_above_percent, row.rule.affected_users_up_to_percent)
+    }
     boundaries = _sort_boundaries(limits) or DEFAULT_PERCENT_BOUNDARIES
     return (*boundaries, 100.0)
 
@@ -217,7 +221,7 @@ def _sort_boundaries(limits: Iterable[float | None]) -> list[float]:
 
 def _strictness_key(row: MatrixRow) -> tuple[str, bool]:
     """Sort by severity, with rows without one last. Rows that name symptoms precede those that do not."""
-    return row.rule.severity or "P9", not row.rule.wrong
+    return row.rule.severity or "P9", not row.rule.symptoms
 
 
 def _is_overruled_by(rule: DecisionRule, other: DecisionRule) -> bool:
@@ -226,11 +230,11 @@ def _is_overruled_by(rule: DecisionRule, other: DecisionRule) -> bool:
 
 
 def _has_percent_range(rule: DecisionRule) -> bool:
-    return rule.above_percent is not None or rule.up_to_percent is not None
+    return rule.affected_users_above_percent is not None or rule.affected_users_up_to_percent is not None
 
 
 def _matches_symptom(rule: DecisionRule, symptoms: Symptoms) -> bool:
-    return not rule.wrong or symptoms.wrong in rule.wrong
+    return not rule.symptoms or symptoms.wrong in rule.symptoms
 
 
 def _is_in_range(percent: float | None, above: float | None, up_to: float | None) -> bool:
@@ -242,7 +246,7 @@ def _is_in_range(percent: float | None, above: float | None, up_to: float | None
 
 def _is_reportable_conflict(deciding: DecisionRule, milder: DecisionRule) -> bool:
     """Return True if a milder rule overlaps the deciding rule, or is more specific about the symptom."""
-    return rules_overlap(deciding, milder) or (bool(milder.wrong) and not deciding.wrong)
+    return rules_overlap(deciding, milder) or (bool(milder.symptoms) and not deciding.symptoms)
 
 
 def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
@@ -261,7 +265,7 @@ def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
 def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
     """Return True if `rule` singles out a milder case of `other`: "errors for at most 5% of users" within "errors"."""
     # Requiring a longer time to fix or no workaround singles out a worse case.
-    if rule.fix_above_minutes != other.fix_above_minutes or rule.no_workaround != other.no_workaround:
+    if rule.time_to_fix_above_minutes != other.time_to_fix_above_minutes or rule.no_workaround != other.no_workaround:
         return False
     is_strictly_narrower = is_subset(rule, other) and not is_subset(other, rule)
     if not is_strictly_narrower:
@@ -273,25 +277,25 @@ def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
 def is_subset(rule: DecisionRule, other: DecisionRule) -> bool:
     """Return True if every incident that matches `rule` also matches `other`."""
     # A rule that lists no symptoms (`wrong`) matches every symptom.
-    has_symptoms_within = bool(rule.wrong) and set(rule.wrong).issubset(other.wrong)
-    if other.wrong and not has_symptoms_within:
+    has_symptoms_within = bool(rule.symptoms) and set(rule.symptoms).issubset(other.symptoms)
+    if other.symptoms and not has_symptoms_within:
         return False
     if other.no_workaround and not rule.no_workaround:
         return False
-    own_fix_minutes = rule.fix_above_minutes or 0
-    other_fix_minutes = other.fix_above_minutes or 0
+    own_fix_minutes = rule.time_to_fix_above_minutes or 0
+    other_fix_minutes = other.time_to_fix_above_minutes or 0
     return own_fix_minutes >= other_fix_minutes and _has_ranges_within(rule, other)
 
 
 def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
     """Return True if two comparable decision rules match some of the same incidents, and neither is more specific."""
-    uses_fix_time = rule.fix_above_minutes is not None
-    other_uses_fix_time = other.fix_above_minutes is not None
+    uses_fix_time = rule.time_to_fix_above_minutes is not None
+    other_uses_fix_time = other.time_to_fix_above_minutes is not None
     if uses_fix_time != other_uses_fix_time:  # not comparable
         return False
 
-    own_symptoms = set(rule.wrong)  # `wrong` lists what is wrong with the service
-    other_symptoms = set(other.wrong)
+    own_symptoms = set(rule.symptoms)
+    other_symptoms = set(other.symptoms)
     either_lists_symptoms = bool(own_symptoms or other_symptoms)
     if either_lists_symptoms and own_symptoms.isdisjoint(other_symptoms):  # different symptoms, or only one has any
         return False
@@ -323,5 +327,8 @@ def _pair_ranges(rule: DecisionRule, other: DecisionRule) -> Iterable[tuple[_Per
 
 def _get_ranges(rule: DecisionRule) -> list[_PercentRange]:
     """Return the rule's ranges of affected users and of the error rate."""
-    bounds = [(rule.above_percent, rule.up_to_percent), (rule.error_rate_above_percent, rule.error_rate_up_to_percent)]
+    bounds = [
+        (rule.affected_users_above_percent, rule.affected_users_up_to_percent),
+        (rule.error_rate_above_percent, rule.error_rate_up_to_percent),
+    ]
     return [_PercentRange(above or 0, 100 if up_to is None else up_to) for above, up_to in bounds]

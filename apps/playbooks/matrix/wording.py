@@ -34,16 +34,16 @@ RECOMMENDATION_LABELS = {
 def describe_conditions(rule: DecisionRule) -> str:
     """Describe when a rule matches: "Request errors, affecting more than 10% of users"."""
     clauses = []
-    if symptoms := rule.wrong:
+    if symptoms := rule.symptoms:
         first_label, *other_labels = [SYMPTOM_LABELS[symptom] for symptom in symptoms]
         lowercase_labels = [label.lower() for label in other_labels]
         clauses.append(" or ".join([first_label, *lowercase_labels]))
-    if percent_text := format_percent_range(rule.above_percent, rule.up_to_percent):
+    if percent_text := format_percent_range(rule.affected_users_above_percent, rule.affected_users_up_to_percent):
         clauses.append(f"affecting {percent_text} of users")
     if error_text := format_percent_range(rule.error_rate_above_percent, rule.error_rate_up_to_percent):
         clauses.append(f"error rate {error_text}")
-    if rule.fix_above_minutes:
-        clauses.append(f"time to fix over {format_duration(rule.fix_above_minutes * 60)}")
+    if rule.time_to_fix_above_minutes:
+        clauses.append(f"time to fix over {format_duration(rule.time_to_fix_above_minutes * 60)}")
     if rule.no_workaround:
         clauses.append("no workaround")
     description = ", ".join(clauses) or "always"

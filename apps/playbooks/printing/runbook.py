@@ -73,7 +73,7 @@ def _render_footer(definition: Definition, origin: str, connections: Sequence[Pr
 
 def _render_metadata(definition: Definition) -> Iterator[str]:
     """Yield the owner, version and time targets."""
-    metadata = {"Owner": definition.owner, "Version": definition.edition}
+    metadata = {"Owner": definition.owner, "Version": definition.document_version}
     # Two trailing spaces make a line break in Markdown.
     lines = [f"**{name}**: {value}  " for name, value in metadata.items() if value]
     if definition.target_minutes:
@@ -118,16 +118,16 @@ class _MarkdownRenderer:
         yield from _render_section("When to use", [*definition.when_to_use, *triggers])
         yield from _render_section("When not to use", definition.when_not_to_use)
         yield from _render_decision_table(definition)
-        yield from _render_section("Prerequisites", definition.safeguards)
+        yield from _render_section("Prerequisites", definition.preconditions)
         yield from _render_section("Required approvers", _render_approval_rules(definition))
 
         escalation_levels = []
-        for level in definition.approvals.ladder:
+        for level in definition.approvals.escalation_policy:
             roles = " and ".join(map(format_role, level.roles))
             escalation_levels.append(f"{roles} ({level.minutes} min)")
         yield from _render_section("Escalation policy", escalation_levels)
 
-        losses = [self.fill_placeholders(loss.text) for loss in definition.losses]
+        losses = [self.fill_placeholders(loss.text) for loss in definition.data_loss]
         yield from _render_section("Data loss", losses, checkboxes=True)
         write_in_line = "_" * 24
         prompts = [f"{label}: {write_in_line}" for label in self._list_value_labels()]
@@ -157,7 +157,7 @@ class _MarkdownRenderer:
         facts = []
         if (recovery := definition.recovery) is not None:
             facts = [
-                ("Duration", _format_minutes(recovery.usual_minutes)),
+                ("Duration", _format_minutes(recovery.expected_minutes)),
                 ("Downtime", _format_minutes(recovery.downtime_minutes)),
                 ("Impact", recovery.impact),
                 ("Best for", recovery.best_for),
@@ -168,8 +168,8 @@ class _MarkdownRenderer:
             yield "\n".join(lines) + "\n"
         for position, step in enumerate(definition.steps, start=1):
             yield self._render_step(position, step)
-        if definition.if_it_fails:
-            yield f"Fallback playbook: `{definition.if_it_fails}`.\n"
+        if definition.fallback_playbook:
+            yield f"Fallback playbook: `{definition.fallback_playbook}`.\n"
 
     def render_follow_up(self) -> Iterator[str]:
         """Yield the messages, checklists, follow-up checks, records, links and background."""
@@ -181,7 +181,7 @@ class _MarkdownRenderer:
             yield from _render_checklist(checklist)
         checks = [text for stage in definition.verification for text in self._render_stage(stage)]
         yield from _render_section("Follow-up checks", checks)
-        yield from _render_section("Records", definition.records, checkboxes=True)
+        yield from _render_section("Records", definition.documentation_tasks, checkboxes=True)
         yield from _render_section("Related links", map(_format_link, definition.links))
         if definition.background:
             yield f"## Background\n\n{definition.background.strip()}\n"
@@ -190,10 +190,10 @@ class _MarkdownRenderer:
         lines = [f"Only if {condition.describe()}." for condition in step.only_if]
         if step.approvals:
             lines.append(f"Approval: {_format_approval_rule(step.approvals)}")
-        lines += [f"Data loss: {self.fill_placeholders(loss.text)}" for loss in step.losses]
+        lines += [f"Data loss: {self.fill_placeholders(loss.text)}" for loss in step.data_loss]
         lines += self._render_instructions(step)
-        if step.if_it_fails:
-            lines.append(f"If this step fails, use playbook `{step.if_it_fails}`.")
+        if step.fallback_playbook:
+            lines.append(f"If this step fails, use playbook `{step.fallback_playbook}`.")
 
         marker = f"{position}. "
         indent = " " * len(marker)  # align nested content with the item's text
@@ -214,8 +214,8 @@ class _MarkdownRenderer:
         text = self.fill_placeholders(step.instructions)
         has_code_block = "```" in text  # a code block must not be split into bullets
         lines = [text] if has_code_block else [line.strip().removeprefix("- ") for line in text.split("\n")]
-        if step.changes:
-            lines.append(f"Effect: {step.changes}")
+        if step.effect:
+            lines.append(f"Effect: {step.effect}")
         if step.expect:
             lines.append(f"Expected result: {step.expect}")
         if step.evidence:
@@ -287,13 +287,13 @@ def _render_decision_table(definition: Definition) -> Iterator[str]:
     }
     yield "## Decision rules\n\n| Issue | Severity | Users | Action | Response time |\n|---|---|---|---|---|"
     for rule in definition.decisions:
-        above = f"> {rule.above_percent}%" if rule.above_percent is not None else ""
-        up_to = f"≤ {rule.up_to_percent}%" if rule.up_to_percent is not None else ""
+        above = f"> {rule.affected_users_above_percent}%" if rule.affected_users_above_percent is not None else ""
+        up_to = f"≤ {rule.affected_users_up_to_percent}%" if rule.affected_users_up_to_percent is not None else ""
         response_time = "" if rule.respond_minutes is None else f"{rule.respond_minutes} minutes"
         error_rate = format_percent_range(rule.error_rate_above_percent, rule.error_rate_up_to_percent)
         issue = f"{rule.issue} (error rate {error_rate})" if error_rate else rule.issue
         affected_users = f"{above} {up_to}".strip()
-        cells = (issue, rule.severity, affected_users, choice_labels[rule.choose], response_time)
+        cells = (issue, rule.severity, affected_users, choice_labels[rule.recommendation], response_time)
         row = " | ".join(cell.replace("|", "/") for cell in cells)  # a pipe would end the cell
         yield f"| {row} |"
     yield ""
@@ -307,7 +307,7 @@ def _render_approval_rules(definition: Definition) -> Iterator[str]:
 
 def _format_approval_rule(rule: Approvals) -> str:
     """Format an approval rule. Keep the wording in sync with `PRINTED_RULE_RE`, which parses it on import."""
-    notify_text = f" Notify {_join_roles(rule.told_after)} afterwards." if rule.told_after else ""
+    notify_text = f" Notify {_join_roles(rule.notify_afterwards)} afterwards." if rule.notify_afterwards else ""
     deadline_text = f", within {rule.due_minutes} minutes" if rule.due_minutes else ""
     if rule.needs_no_approval:
         return f"No approval required.{notify_text}"
@@ -324,7 +324,7 @@ def _join_roles(roles: Sequence[str]) -> str:
 def _format_trigger(trigger: Trigger) -> str:
     thresholds: Mapping[str, object] = {
         "above {}": trigger.above,
-        "{}% above baseline": trigger.above_usual_percent,
+        "{}% above baseline": trigger.above_baseline_percent,
         "for {} minutes": trigger.for_minutes,
         "in {} minutes": trigger.within_minutes,
     }
@@ -374,6 +374,6 @@ def _format_checklist_item(item: ChecklistItem) -> str:
         details.append(f"within {minutes} minutes")
     elif item.due_business_days:
         details.append(f"within {item.due_business_days} business days")
-    if item.proven_by:
-        details.append(f"skip if step “{item.proven_by}” succeeded in the portal")
+    if item.verified_by:
+        details.append(f"skip if step “{item.verified_by}” succeeded in the portal")
     return f"{item.text} ({', '.join(details)})" if details else item.text

@@ -79,11 +79,11 @@ def _build_step_row(
     position: int, step: Step, catalogue: Catalogue, hosts: Collection[str], role_names: Mapping[str, str]
 ) -> StepRow:
     # After it first passes, a check must keep passing for `holds_minutes`.
-    hold_seconds = step.check.holds_minutes * 60 if isinstance(step, CheckStep) else 0
+    hold_seconds = step.check.stable_minutes * 60 if isinstance(step, CheckStep) else 0
     timeout_seconds = get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds
 
     raw_details = _get_step_details(step)  # (label, text) pairs, whose text can contain placeholders
-    raw_details += [("Data loss", loss.text) for loss in step.losses]
+    raw_details += [("Data loss", loss.text) for loss in step.data_loss]
     details = [(label, format_template(text)) for label, text in raw_details if text]
     details += [("Only if", condition.describe()) for condition in step.only_if]
     details += _get_approval_details(step, role_names)
@@ -95,7 +95,7 @@ def _build_step_row(
         instructions=format_template(step.instructions) if isinstance(step, HumanStep) else "",
         details=details,
         typical_seconds=estimate_step_seconds(step, catalogue, hosts) or None,
-        is_duration_assumed=isinstance(step, HumanStep | GateStep) and not step.usual_seconds,
+        is_duration_assumed=isinstance(step, HumanStep | GateStep) and not step.expected_seconds,
         timeout_seconds=timeout_seconds or None,
         on_failure=ON_FAILURE_LABELS[step.on_failure],
         destructive=is_destructive(step, catalogue),
@@ -139,7 +139,7 @@ def _describe_provider_check(check: Check, catalogue: Catalogue) -> str:
 def _get_step_details(step: Step) -> list[tuple[str, str]]:
     """Return the step's settings as (label, text) pairs. Parameters have the titles that the editor shows."""
     if isinstance(step, HumanStep):
-        return [("Changes", step.changes), ("Expected result", step.expect)]
+        return [("Changes", step.effect), ("Expected result", step.expect)]
     if not isinstance(step, ActionStep | CheckStep):
         return []
     if isinstance(step, CheckStep) and not step.check.use:
@@ -159,9 +159,9 @@ def _describe_http_check(check: Check) -> str:
     expectations = [f"status {check.status}" if check.status else "any 2xx status"]
     if check.contains:
         expectations.append(f"“{check.contains}” in the response")
-    expectations += [f"{name}: {value}" for name, value in check.header.items()]
-    if check.json:
-        expectations.append(f"JSON fields {format_literal(check.json)}")
+    expectations += [f"{name}: {value}" for name, value in check.expected_headers.items()]
+    if check.expected_json:
+        expectations.append(f"JSON fields {format_literal(check.expected_json)}")
     target = check.path or check.url
     return f"{target}, expects {', '.join(expectations)} within {check.within_seconds}s"
 
@@ -171,8 +171,8 @@ def describe_trigger(trigger: Trigger) -> str:
     condition = trigger.signal.replace("_", " ")
     if trigger.above is not None:
         condition += f" above {trigger.above}"
-    if trigger.above_usual_percent is not None:
-        condition += f" {trigger.above_usual_percent}% above baseline"
+    if trigger.above_baseline_percent is not None:
+        condition += f" {trigger.above_baseline_percent}% above baseline"
     if trigger.for_minutes:
         condition += f" for {trigger.for_minutes} min"
     if trigger.within_minutes:

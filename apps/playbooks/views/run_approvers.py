@@ -33,7 +33,9 @@ def predict_policies(person: Person, runs: Sequence[tuple[Revision, str]]) -> li
     for revision, severity in runs:
         definition = get_definition(revision)
         fitting = [
-            candidate for candidate in environments if definition.fits.includes_service(candidate.service.known_slugs)
+            candidate
+            for candidate in environments
+            if definition.applies_to.includes_service(candidate.service.known_slugs)
         ]
         environment = next(iter(fitting or environments), None)
         situation = Situation(

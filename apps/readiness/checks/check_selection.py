@@ -67,15 +67,17 @@ def _depends_on_run(step: CheckStep, earlier_steps: Sequence[Step], changing_ste
     """Return whether the check waits for CI, or an earlier step may change its result on a healthy release."""
     if step.check.role == CI_ROLE:
         return True
-    ended_toggles = {earlier.turns_off for earlier in earlier_steps if earlier.turns_off}
+    ended_toggles = {earlier.disables for earlier in earlier_steps if earlier.disables}
     for earlier in earlier_steps:
         if isinstance(earlier, ActionStep) and earlier.role == step.check.role:
             return True
-        if earlier.turns_on in ended_toggles or earlier.turns_off:  # such as a maintenance page that is off again
+        if earlier.enables in ended_toggles or earlier.disables:  # such as a maintenance page that is off again
             continue
-        if earlier.turns_on:
+        if earlier.enables:
             return True
-        if isinstance(earlier, HumanStep) and (earlier.changes or earlier.restores or earlier.risk is not Risk.SAFE):
+        if isinstance(earlier, HumanStep) and (
+            earlier.effect or earlier.restores_database or earlier.risk is not Risk.SAFE
+        ):
             return True
         if isinstance(earlier, ActionStep) and earlier in changing_steps and not _only_switches_release(earlier):
             return True

@@ -96,7 +96,7 @@ def _check_selection(context: CheckContext, default: Definition) -> CheckResult 
     if requested_slug:
         fix = Fix("Publish that playbook, or name another when you register releases.", reverse("playbooks:list"))
         return _build_selection_result(context, "The playbook registered for the live release is not available.", fix)
-    if not default.fits.includes_service(service_slugs):
+    if not default.applies_to.includes_service(service_slugs):
         fix = Fix("Publish a rollback playbook that applies to this service.", reverse("playbooks:list"))
         return _build_selection_result(context, "The available playbooks apply only to other services.", fix)
     return None
@@ -107,8 +107,8 @@ def _is_better_fit(context: CheckContext, candidate: Definition, default: Defini
     if not context.environment.is_production or not switches_release(candidate, context.environment):
         return False
     service_slugs = context.environment.service.known_slugs
-    candidate_names_service = any(slug in service_slugs for slug in candidate.fits.services)
-    default_names_service = any(slug in service_slugs for slug in default.fits.services)
+    candidate_names_service = any(slug in service_slugs for slug in candidate.applies_to.services)
+    default_names_service = any(slug in service_slugs for slug in default.applies_to.services)
     return candidate_names_service and not default_names_service
 
 

@@ -142,7 +142,7 @@ def _select_playbooks(
         and playbook.definition.required_roles.issubset(connected_roles)
     ]
     service_slugs = incident.service.known_slugs
-    for_service = [playbook for playbook in runnable if playbook.definition.fits.includes_service(service_slugs)]
+    for_service = [playbook for playbook in runnable if playbook.definition.applies_to.includes_service(service_slugs)]
     return _drop_deleted(for_service or runnable)
 
 
@@ -255,7 +255,7 @@ def _build_rollback_offer(
         playbook=definition.slug,
         agree_minutes=approval_minutes,
         run_minutes=estimate.minutes,
-        reach=recovery.reach if recovery else _infer_reach(definition),  # feature, application or data
+        reach=recovery.scope if recovery else _infer_reach(definition),  # feature, application or data
         data_loss=loss_category,
         lost=loss_summary,
         who=describe_requirement(policy_decision.required_approvers, role_labels),  # who must approve
@@ -289,8 +289,8 @@ def _estimate_duration(definition: Definition, past_durations: Mapping[str, Past
         typical_duration, run_count = past_durations[definition.slug]
         basis = f"based on the last {run_count} runs" if run_count > 1 else "based on the last run"
         return DurationEstimate(_ceil_minutes(typical_duration), basis)
-    if definition.recovery and definition.recovery.usual_minutes is not None:
-        return DurationEstimate(definition.recovery.usual_minutes, "based on the playbook's estimate")
+    if definition.recovery and definition.recovery.expected_minutes is not None:
+        return DurationEstimate(definition.recovery.expected_minutes, "based on the playbook's estimate")
     return DurationEstimate(_ceil_minutes(estimate_playbook_duration(definition)), "based on typical step durations")
 
 

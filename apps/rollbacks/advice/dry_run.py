@@ -109,10 +109,10 @@ def list_recent_incidents(person: Person) -> list[Incident]:
 
 def list_likely_environments(definition: Definition | None, person: Person) -> list[Environment]:
     """Return the environments to suggest: those of the playbook's services, then production, then recently released."""
-    service_slugs = definition.fits.services if definition else ()
+    service_slugs = definition.applies_to.services if definition else ()
     playbook_services_first = Case(When(service__slug__in=service_slugs, then=0), default=1)
     # A drill-only playbook cannot run in production, so production comes last for it.
-    is_drill_only = definition is not None and definition.only_practice
+    is_drill_only = definition is not None and definition.drill_only
     production_order = PRODUCTION_FIRST.desc() if is_drill_only else PRODUCTION_FIRST
     environments = build_environment_picker(person, SEE_INTERNAL).rows.order_by(
         playbook_services_first,

@@ -75,7 +75,7 @@ def iter_environment_issues(definition: Definition, environment: Environment) ->
     if Freeze.objects.active().covering(environment).filter(stops="rollbacks").exists():
         message = f"A rollback freeze covers {environment}. The run would wait until it is lifted."
         yield Issue(IssueLevel.BLOCKER, "frozen", message)
-    if not definition.fits.includes_service(environment.service.known_slugs):
+    if not definition.applies_to.includes_service(environment.service.known_slugs):
         message = f"The playbook applies only to other services, not to {environment.service.name}."
         yield Issue(IssueLevel.WARNING, "other_service", message)
 

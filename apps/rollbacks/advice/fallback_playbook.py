@@ -109,7 +109,7 @@ def _should_recommend(rollback: Rollback, playbook: Playbook, failed_steps: Sequ
     # Otherwise, recommend it only after a repeated failure, and only if it cannot roll back data.
     assert playbook.published is not None
     recovery = get_definition(playbook.published).recovery
-    may_roll_back_data = recovery is None or recovery.reach == RollbackScope.DATA  # assume the worst if undeclared
+    may_roll_back_data = recovery is None or recovery.scope == RollbackScope.DATA  # assume the worst if undeclared
     if may_roll_back_data:
         return False
     incident_after_merges = get_survivor(rollback.incident)

@@ -48,7 +48,7 @@ def list_remedies(incident: Incident, person: Person | None) -> list[Remedy]:
     definitions = [
         definition
         for _, definition, missing_roles in list_with_missing_roles(incident, "forward" if incident.resolved_at else "")
-        if not missing_roles and definition.fits.includes_service(incident.service.known_slugs)
+        if not missing_roles and definition.applies_to.includes_service(incident.service.known_slugs)
     ]
     definitions.sort(key=preference_key)
     remedies = (_find_remedy(remedy_type, definitions, incident) for remedy_type in REMEDY_TYPES)

@@ -52,7 +52,7 @@ class TriageForm(forms.Form):
         """Build the triage questions, with answer ranges that follow the thresholds of the decision matrix's rules."""
         percent_thresholds = get_percent_boundaries(matrix)
         error_thresholds = get_error_rate_boundaries(matrix)
-        rule_fix_minutes = [row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes]
+        rule_fix_minutes = [row.rule.time_to_fix_above_minutes for row in matrix if row.rule.time_to_fix_above_minutes]
         fix_thresholds = sorted({*DEFAULT_FIX_MINUTES, *rule_fix_minutes})
 
         self.defaults = defaults

@@ -144,10 +144,10 @@ def _find_omitted_indexes(steps: Sequence[Step], facts: Mapping[str, object]) ->
     Cleanup steps are omitted if nothing turns their toggle on. Otherwise, at least one of them is kept.
     """
     omitted = {index for index, step in enumerate(steps) if _list_failed_conditions(step, facts)}
-    all_toggles = {step.turns_on for step in steps if step.turns_on}
-    enabled_toggles = {step.turns_on for index, step in enumerate(steps) if index not in omitted}
+    all_toggles = {step.enables for step in steps if step.enables}
+    enabled_toggles = {step.enables for index, step in enumerate(steps) if index not in omitted}
     for toggle_name in all_toggles:
-        cleanup_indexes = {index for index, step in enumerate(steps) if step.turns_off == toggle_name}
+        cleanup_indexes = {index for index, step in enumerate(steps) if step.disables == toggle_name}
         if toggle_name not in enabled_toggles:
             omitted |= cleanup_indexes
         elif cleanup_indexes.issubset(omitted):  # the toggle would stay on, so ignore the cleanup steps' conditions
@@ -167,7 +167,7 @@ def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
     """Return why the step is omitted, as a clause that can follow "because"."""
     failed_conditions = _list_failed_conditions(step, facts)
     if not failed_conditions:  # the step only turns off a setting that no included step turns on
-        return f"“{step.turns_off}” is not enabled"
+        return f"“{step.disables}” is not enabled"
     return " and ".join(_describe_failed_condition(condition, facts) for condition in failed_conditions)
 
 

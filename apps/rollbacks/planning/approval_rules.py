@@ -272,7 +272,7 @@ def predict_step_policies(incident: Incident, definition: Definition) -> dict[in
     policy_decisions = {}
     for position, step in enumerate(definition.steps, start=1):
         # The helpers below assess whole playbooks, so wrap the step in one, without the playbook-level data losses.
-        single_step = replace(definition, steps=(step,), losses=())
+        single_step = replace(definition, steps=(step,), data_loss=())
         impacts = get_playbook_impacts(single_step, catalogue)
         is_step_irreversible = DESTRUCTIVE in impacts or DATA_LOSS in impacts
         playbook_names_approvers = step.approvals is not None

@@ -39,7 +39,7 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
     else:
         available.sort(key=lambda option: preference_key(option.definition))
     # Sorting is stable, so each further sort keeps that order within its two groups. Other services' playbooks go last.
-    available.sort(key=lambda option: not option.definition.fits.includes_service(incident.service.known_slugs))
+    available.sort(key=lambda option: not option.definition.applies_to.includes_service(incident.service.known_slugs))
     # If the default was deleted in Git, prefer any other playbook for this service that rolls back without data loss.
     if available and available[0].playbook.file_deleted_at:
         available.sort(key=lambda option: not _is_replacement(option, incident))
@@ -49,7 +49,7 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
 def _is_replacement(option: PlaybookOption, incident: Incident) -> bool:
     if option.playbook.file_deleted_at or not can_replace_deleted(option.definition):
         return False
-    return option.definition.fits.includes_service(incident.service.known_slugs)
+    return option.definition.applies_to.includes_service(incident.service.known_slugs)
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:
@@ -65,7 +65,7 @@ def select_playbook_for_release(incident: Incident, deployment: Deployment) -> R
             is_selected = playbook.slug == deployment.playbook
         else:  # use the first playbook for this service that replaces the live release
             replaces_release = needs_target(definition, incident.environment)
-            is_selected = replaces_release and definition.fits.includes_service(incident.service.known_slugs)
+            is_selected = replaces_release and definition.applies_to.includes_service(incident.service.known_slugs)
         if is_selected and playbook.published:
             return playbook.published
     if deployment.playbook:
@@ -90,7 +90,7 @@ def select_only_applicable(incident: Incident) -> Playbook:
     if not available:
         raise InvalidInputError(NO_PLAYBOOK_MESSAGE, field="playbook")
     service_slugs = incident.service.known_slugs
-    applicable = [option for option in available if option.definition.fits.includes_service(service_slugs)]
+    applicable = [option for option in available if option.definition.applies_to.includes_service(service_slugs)]
     if any(_is_replacement(option, incident) for option in applicable):  # then ignore playbooks deleted in Git
         applicable = [option for option in applicable if not option.playbook.file_deleted_at]
 

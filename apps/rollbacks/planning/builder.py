@@ -239,8 +239,8 @@ def _add_playbook_sections(
         document["left_out"] = applicable_steps.serialize_omitted(outline.omitted)
     if stage_specs := plan_stages(environment, outline.definition.verification, values):
         document["verification"] = stage_specs
-    if outline.definition.if_it_fails:
-        document["if_it_fails"] = outline.definition.if_it_fails
+    if outline.definition.fallback_playbook:
+        document["if_it_fails"] = outline.definition.fallback_playbook
 
 
 def _list_findings(

@@ -68,7 +68,7 @@ def _add_threshold(step: Step, environment: Environment) -> Step:
 
 
 def _is_manual_change(step: Step) -> bool:
-    return isinstance(step, HumanStep) and bool(step.changes)
+    return isinstance(step, HumanStep) and bool(step.effect)
 
 
 def _build_error_rate_check(environment: Environment) -> CheckStep:

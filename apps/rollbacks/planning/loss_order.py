@@ -25,7 +25,7 @@ def sort_plan_losses(losses: Iterable[str], steps: Sequence[StepSpec], schema_lo
 
 def sort_playbook_losses(losses: Iterable[str], definition: Definition, schema_loss: str) -> list[str]:
     """Order a playbook's data loss warnings: database and schema ones first, those without user data last."""
-    role_by_loss = {loss.text: getattr(step, "role", "") for step in definition.steps for loss in step.losses}
+    role_by_loss = {loss.text: getattr(step, "role", "") for step in definition.steps for loss in step.data_loss}
     minor = {loss for loss, role in role_by_loss.items() if role in NO_USER_DATA_ROLES}
     severe = {loss for loss, role in role_by_loss.items() if role == "database"}
     return _sort_losses(losses, {*severe, schema_loss}, minor)

@@ -57,7 +57,7 @@ def predict_targets(
 
 def reject_drill_playbook(definition: Definition, environment: Environment) -> None:
     """Raise `ApplicationError` for a drill-only playbook. Called when the plan would change production."""
-    if definition.only_practice:
+    if definition.drill_only:
         raise ApplicationError(
             f"“{definition.name}” is for drills only, but running it in {environment} would change resources "
             "shared with production. Nothing was changed. Connect a separate account or project first."

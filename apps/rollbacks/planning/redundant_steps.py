@@ -33,7 +33,7 @@ def _get_omission_reason(step: Step, earlier_steps: list[Step], environment: Env
         return ""
     if step.on_failure != OnFailure.CONTINUE:
         return ""  # a failure would stop the run, so later steps may rely on the old release getting no traffic
-    has_other_purpose = step.approvals or step.losses or step.turns_on or step.turns_off
+    has_other_purpose = step.approvals or step.data_loss or step.enables or step.disables
     follows_release_switch = any(_is_required_switch(earlier, step.role) for earlier in earlier_steps)
     if has_other_purpose or not follows_release_switch:
         return ""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, cast
+from typing import Any, cast
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import READ_ONLY_ROLES, Environment
@@ -48,9 +48,6 @@ from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 from rollback_portal.sdk.shared.hosting.state import RESTORE_POINT_KEY
 
-OPTIONAL_STEP_FIELDS: Final = ("if_it_fails", "turns_on", "turns_off")  # included only when set
-
-
 FOLLOW_UP_POSITION = 0  # follow-up checks are not steps
 
 
@@ -80,11 +77,14 @@ def plan_step(
     label = f"Follow-up check “{step.name}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
     context = StepContext(environment, label, values)
     base: BaseStepFields = {"position": position, "name": step.name, "on_failure": str(step.on_failure)}
-    for name in OPTIONAL_STEP_FIELDS:
-        if value := getattr(step, name):
-            base[name] = value
-    if step.losses:
-        base["losses"] = [context.render(loss.text) for loss in step.losses]
+    if step.fallback_playbook:
+        base["if_it_fails"] = step.fallback_playbook
+    if step.enables:
+        base["turns_on"] = step.enables
+    if step.disables:
+        base["turns_off"] = step.disables
+    if step.data_loss:
+        base["losses"] = [context.render(loss.text) for loss in step.data_loss]
 
     if isinstance(step, CheckStep):
         if step.check.use:  # `use` names a provider's check
@@ -93,7 +93,7 @@ def plan_step(
     if isinstance(step, HumanStep):
         return _plan_manual_step(step, base, context)
     if isinstance(step, GateStep):  # waits for an approval, with no timeout
-        typical_seconds = step.usual_seconds or DEFAULT_MANUAL_SECONDS
+        typical_seconds = step.expected_seconds or DEFAULT_MANUAL_SECONDS
         return {**base, "kind": "gate", "usual_seconds": typical_seconds, "gives_up_seconds": 0}
     assert isinstance(step, ActionStep)
     return _plan_action(step, base, context, readings)
@@ -114,14 +114,14 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
         "kind": "human",
         "instructions": context.render(step.instructions),
         "evidence": step.evidence,
-        "usual_seconds": step.usual_seconds or DEFAULT_MANUAL_SECONDS,
-        "gives_up_seconds": step.gives_up_seconds or 0,  # the timeout; 0 means none
+        "usual_seconds": step.expected_seconds or DEFAULT_MANUAL_SECONDS,
+        "gives_up_seconds": step.timeout_seconds or 0,  # 0 means none
     }
     if step.risk is not Risk.SAFE:
         spec["risk"] = str(step.risk)
-    if step.restores:
-        spec["restores"] = step.restores
-    if changes := context.render(step.changes):
+    if step.restores_database:
+        spec["restores"] = step.restores_database
+    if changes := context.render(step.effect):
         spec["changes"] = changes
     if expected_result := context.render(step.expect):
         spec["expect"] = expected_result
@@ -136,8 +136,8 @@ def _plan_url_check(step: CheckStep, context: StepContext) -> CheckSpec:
         "method": check.method,
         "status": check.status,
         "contains": check.contains,
-        "header": dict(check.header),
-        "json": check.json,
+        "header": dict(check.expected_headers),
+        "json": check.expected_json,
     }
     rendered = {key: context.render(value) for key, value in templates.items() if value}
     check_spec = cast(CheckSpec, rendered)
@@ -185,14 +185,14 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
 
 def _get_check_timings(step: CheckStep) -> TimingFields:
     """Return the check's typical duration, its timeout and, if it must keep passing, for how long."""
-    must_pass_for_seconds = step.check.holds_minutes * 60
+    must_pass_for_seconds = step.check.stable_minutes * 60
     if step.check.failing_percent is not None:  # an error rate has to be measured over a period
         must_pass_for_seconds = max(must_pass_for_seconds, MIN_HOLD_SECONDS)
 
     # A check first has to start passing, and then keep passing. Both durations cover the two phases.
     typical_seconds_to_pass = min(DEFAULT_CHECK_SECONDS, step.check.within_seconds)
-    max_seconds_to_pass = step.gives_up_seconds or step.check.within_seconds
-    typical_seconds = step.usual_seconds or (typical_seconds_to_pass + must_pass_for_seconds)
+    max_seconds_to_pass = step.timeout_seconds or step.check.within_seconds
+    typical_seconds = step.expected_seconds or (typical_seconds_to_pass + must_pass_for_seconds)
     timeout_seconds = max_seconds_to_pass + must_pass_for_seconds
     timings: TimingFields = {
         "usual_seconds": typical_seconds,
@@ -255,7 +255,7 @@ def _plan_action(step: ActionStep, base: BaseStepFields, context: StepContext, r
         if call_timeout := provider.call_seconds(access, call):  # the plan stores one limit per step: the longest
             spec["call_seconds"] = max(call_timeout, spec.get("call_seconds", 0))
         reading = PartReading(
-            spec, provider, access, call, skip_reason=withheld_reason, has_explicit_timeout=bool(step.gives_up_seconds)
+            spec, provider, access, call, skip_reason=withheld_reason, has_explicit_timeout=bool(step.timeout_seconds)
         )
         readings.append(reading)
     return spec
@@ -285,8 +285,8 @@ def _build_action_spec(
         "idempotency_class": str(action.idempotency_class),
         "settle_seconds": action.settle_seconds,
         "max_attempts": action.max_attempts,
-        "usual_seconds": step.usual_seconds or action.usual_seconds,
-        "gives_up_seconds": step.gives_up_seconds or action.timeout_seconds,
+        "usual_seconds": step.expected_seconds or action.usual_seconds,
+        "gives_up_seconds": step.timeout_seconds or action.timeout_seconds,
         "undo": action.undo,  # text that describes how it is undone
         "serves_traffic": action.serves_traffic,
         "changes_release": action.serves_traffic or may_deploy_indirectly,

@@ -33,12 +33,12 @@ class DrillSteps:
                 omitted.append(OmittedStep(step.name, reason))
             else:
                 steps.append(step)
-        drill_definition = replace(definition, steps=tuple(steps), verification=(), if_it_fails="")
+        drill_definition = replace(definition, steps=tuple(steps), verification=(), fallback_playbook="")
         return StepSelection(drill_definition, omitted)
 
     def has_lasting_effect(self, step: Step) -> bool:
         """Return True if the step makes a change that would remain after a drill, because nothing can revert it."""
-        is_toggle = step.turns_on or step.turns_off  # such as a maintenance page, which a cleanup step turns off
+        is_toggle = step.enables or step.disables  # such as a maintenance page, which a cleanup step turns off
         if not isinstance(step, ActionStep) or is_toggle:
             return False
         action = self.find_action(step)

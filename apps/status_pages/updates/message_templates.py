@@ -120,7 +120,7 @@ def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTe
 def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
     playbooks = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
     for _, definition in with_definitions(playbooks.order_by("slug")):
-        if definition.fits.includes_service(incident.service.known_slugs):
+        if definition.applies_to.includes_service(incident.service.known_slugs):
             yield definition
 
 

@@ -82,7 +82,7 @@ def test_refused_removal_offers_no_restore(rae, kim):
 def test_checklist_item_follows_its_renamed_step(rae):
     assert open_page(rae, CHECKLISTS).type({"checklists-0-items-0-proven_by": "Check the site"}) == 200
     assert open_page(rae, "steps/3/").type({"name": "Check the home page"}) == 200
-    assert read_draft().checklists[0].items[0].proven_by == "Check the home page"
+    assert read_draft().checklists[0].items[0].verified_by == "Check the home page"
 
 
 def test_unrelated_edit_needs_no_justification_of_default_approvers(rae):

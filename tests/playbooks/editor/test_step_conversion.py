@@ -74,7 +74,7 @@ def test_offer_converts_in_place_and_keeps_safeguards_and_comments(playbook: Pla
     assert (action.use, action.parameters) == ("hosting.rollback", {"deployment": "{target.reference}"})
     assert action.name != original.name
     assert (action.approvals, action.only_if, action.on_failure) == (original.approvals, original.only_if, "ask")
-    assert action.usual_seconds is None
+    assert action.expected_seconds is None
     assert new_others == others
     assert [line for line in get_text(playbook).split("\n") if "#" in line] == [
         line for line in PLAYBOOK.split("\n") if "#" in line
@@ -94,8 +94,8 @@ def test_offer_removes_the_steps_that_it_covers_and_undo_restores_them(mavericks
     assert response.headers["Location"] == f"{STEPS_URL}/3/"
     banner, look, action, pin = parse(get_text(playbook)).steps
     assert (banner.instructions, look, pin.instructions) == ("Put up the banner.", parse(text).steps[1], "Pin the tag.")
-    assert "git reset --hard v1" in action.replaces
-    assert client.get(f"{STEPS_URL}/3/").context["form"]["replaces"].value() == action.replaces
+    assert "git reset --hard v1" in action.original_instructions
+    assert client.get(f"{STEPS_URL}/3/").context["form"]["replaces"].value() == action.original_instructions
     post(client, playbook, "conversion/undo")
     assert get_text(playbook) == text
 

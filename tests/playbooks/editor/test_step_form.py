@@ -27,7 +27,7 @@ def test_cleared_field_is_removed_and_other_parameters_are_kept(mavericks, rae):
     page = EditorPage(browser_for(rae), "/playbooks/everything/draft/steps/1/")
     assert page.type({"gives_up_seconds": "", "with-prefix": "a: b\r\nc"}) == 200
     step = parse(Revision.objects.get().content).steps[0]
-    assert step.gives_up_seconds is None
+    assert step.timeout_seconds is None
     assert step.parameters == {**parse(FULL_PLAYBOOK).steps[0].parameters, "prefix": "a: b\nc"}
 
 
@@ -43,7 +43,7 @@ def test_step_form_saves_changes_to_draft(rae):
     page = open_page(rae, "steps/2/").fill({"name": "Clear links", "with-prefix": "link:", "gives_up_seconds": 90})
     assert page.press(operation="save") == 200
     step = read_draft().steps[1]
-    assert (step.name, step.parameters, step.gives_up_seconds) == ("Clear links", {"prefix": "link:"}, 90)
+    assert (step.name, step.parameters, step.timeout_seconds) == ("Clear links", {"prefix": "link:"}, 90)
     assert "# not the sessions" in read_content()
     assert "Prefix changed" in page.text
 

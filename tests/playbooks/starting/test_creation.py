@@ -62,7 +62,7 @@ def test_name_and_starting_point_create_a_draft_and_open_its_first_step(rae: Any
     assert page.redirect_chain == [("/playbooks/restore-cafe/draft/steps/1/", 302)]
     assert "starts with manual steps" in page.content.decode()
     definition = parse(Revision.objects.get().content)
-    assert (definition.name, definition.fits.services) == ("Restore: café", ("shop",))
+    assert (definition.name, definition.applies_to.services) == ("Restore: café", ("shop",))
 
 
 def test_slug_is_unique_and_never_reserved(rae: Any) -> None:

@@ -35,7 +35,9 @@ DEFER_OFFER = RecoveryOffer(RecoveryStrategy.LATER, "Later")
 
 def make_judgement(choice, slug="back"):
     """Return a judgement whose only matching matrix row recommends `choice`."""
-    return Assessment((MatrixRow(DecisionRule("x", severity="P1", choose=choice), slug, slug),), frozenset({choice}))
+    return Assessment(
+        (MatrixRow(DecisionRule("x", severity="P1", recommendation=choice), slug, slug),), frozenset({choice})
+    )
 
 
 def rank_offers(offers, judgement=NO_MATRIX_MATCH, minutes_left=41):
