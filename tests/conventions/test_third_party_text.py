@@ -8,10 +8,11 @@ import hashlib
 import re
 from collections.abc import Sequence, Set
 
-from tests.conventions.sources import ROOT, iter_text_files
+from tests.conventions.archives import iter_member_texts
+from tests.conventions.sources import ROOT, get_relative_path, iter_text_files
 
 NGRAM_SIZES = (1, 2, 7)
-RELEASED_SNAPSHOTS = "tests/released/"  # must stay exactly as they were released
+ARCHIVES = sorted(ROOT.glob("tests/released/*/released.tar.xz"))
 
 
 def fingerprint(words: Sequence[str]) -> str:
@@ -22,18 +23,44 @@ def fingerprint(words: Sequence[str]) -> str:
 def matches(text: str, hashes: Set[str]) -> list[str]:
     """Return the word n-grams of `text` that are in `hashes`, ignoring case, punctuation and line breaks."""
     words = re.findall(r"[a-z0-9]+", text.lower())
-    ngrams = {tuple(words[start : start + size]) for size in NGRAM_SIZES for start in range(len(words) - size + 1)}
+    ngrams: set[tuple[str, ...]] = set()
+    for size in NGRAM_SIZES:
+        ngrams.update(zip(*(words[offset:] for offset in range(size)), strict=False))
     return sorted(" ".join(ngram) for ngram in ngrams if fingerprint(ngram) in hashes)
 
 
-def test_no_file_contains_third_party_text() -> None:
+def load_hashes() -> set[str]:
     hashes = set((ROOT / "tests/conventions/third_party_hashes.txt").read_text().split())
     assert hashes
-    copied = {
-        name: copied_phrases
-        for name, text in iter_text_files()
-        if not name.startswith(RELEASED_SNAPSHOTS) and (copied_phrases := matches(text, hashes))
-    }
+    return hashes
+
+
+def split_values(name: str, text: str) -> set[str]:
+    """Split a dump or a JSON file into its values, most of which repeat. Other files wrap sentences, so stay whole."""
+    values = set(re.split(r"[\t\n]", text)) if name.endswith((".sql", ".dump", ".json")) else {text}
+    return {re.sub(r"\\+[nrt]", " ", value) for value in values}  # an escaped line break would join the next word
+
+
+def test_no_file_contains_third_party_text() -> None:
+    hashes = load_hashes()
+    copied = {name: copied_phrases for name, text in iter_text_files() if (copied_phrases := matches(text, hashes))}
+    assert copied == {}
+
+
+def test_no_released_archive_contains_third_party_text() -> None:
+    """Each distinct value is scanned once, so a failure names only the first member that contains it."""
+    hashes = load_hashes()
+    scanned: set[str] = set()
+    copied = {}
+    for archive in ARCHIVES:
+        for name, text in iter_member_texts(get_relative_path(archive), archive.read_bytes()):
+            if name.endswith(".dump"):
+                assert "Share links fail for agencies" in text, f"The rows of {name} were not decompressed."
+            values = split_values(name, text) - scanned
+            scanned |= values
+            if copied_phrases := matches("\n".join(sorted(values)), hashes):
+                copied[name] = copied_phrases
+    assert scanned
     assert copied == {}
 
 
