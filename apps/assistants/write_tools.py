@@ -18,6 +18,7 @@ from apps.assistants.read_tools import INCIDENT_FIELDS, describe_rollback
 from apps.assistants.references import EnvironmentArguments, IncidentArguments, PlanArguments
 from apps.assistants.results import Fields, select_fields
 from apps.core.exceptions import ApplicationError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Environment
 from apps.detection.detections import lock_environment
 from apps.incidents import lifecycle, timeline
@@ -25,7 +26,6 @@ from apps.incidents.api import serialize_summary
 from apps.incidents.impact import focus_on_environment, get_environment_ids, lock_incident
 from apps.incidents.models import Incident, Note
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.plain_text import clean_text
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
@@ -60,7 +60,7 @@ def add_note(request: Request, arguments: NoteArguments) -> Fields:
     double_submit.lock_submissions(person)
     incident = references.resolve_incident(request, arguments.incident, for_write=True)
     may_lead(person, incident).raise_if_denied()
-    text = clean_text(arguments.text, "text", limit=timeline.MAX_NOTE_LENGTH)
+    text = clean_multiline_text(arguments.text, "text", limit=timeline.MAX_NOTE_LENGTH)
     is_new = not Note.objects.filter(incident=incident, author=person, text=text).exists()
     if is_new:
         timeline.add_note(incident, by=person, text=text)

@@ -18,8 +18,8 @@ from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 MAX_ITEM_LENGTH = 500  # characters of item text
@@ -82,7 +82,7 @@ def add_item(
 
     Raises InvalidInputError. The caller must check the permissions of `by`.
     """
-    text = clean_text(text, "text", limit=MAX_ITEM_LENGTH)
+    text = clean_multiline_text(text, "text", limit=MAX_ITEM_LENGTH)
     if owner is not None and not owner.active:
         raise InvalidInputError(
             f"The item was not added because {owner.name} is deactivated. Select an active user.", field="owner"
@@ -119,8 +119,8 @@ def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evid
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
     may_check_off(by, item).raise_if_denied()
-    note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
-    evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
+    note = clean_multiline_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
+    evidence = clean_multiline_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
 
     # Completions are the results that people set. An issue tracker closes an item ("externally") without adding one.
     latest_completion = item.completions.first()

@@ -17,10 +17,10 @@ from apps.communications.channels import format_channel_name
 from apps.communications.incidents.routes import build_route_message
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.impact import OpenPeriod
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_message_role
 from apps.notifications.outbox import sanitise_body, sanitise_subject
@@ -70,7 +70,7 @@ class TemplateRenderer:
             return rejection
         template = fill_template(message, self.definition, self.values)
         try:
-            text = clean_text(template.text, "text", limit=MAX_TEXT_LENGTH)
+            text = clean_multiline_text(template.text, "text", limit=MAX_TEXT_LENGTH)
         except InvalidInputError as error:
             return MessagePreview(error=f"This message cannot be posted: {error.message}")
         update = self._build_update(template, text)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TypedDict
@@ -11,6 +10,7 @@ from typing import TypedDict
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_text
 from apps.deployments.models import MAX_VERIFICATION_MINUTES, ROLES
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
@@ -25,23 +25,6 @@ MIGRATION_KINDS = ("additive", "destructive")
 _SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+\Z")  # RFC 9110 token
 _IMAGE_DIGEST_RE = re.compile(r"[a-z0-9]{1,20}:[0-9a-f]{32,128}\Z")
-# Bidi controls and zero-width characters, which can make one name look like another.
-INVISIBLE_CHARS = frozenset(
-    "\u200b\u200e\u200f\u2028\u2029\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\ufeff"
-)
-
-
-def clean_text(value: str, field: str, *, limit: int, required: bool = True) -> str:
-    """Return the stripped text. Raises InvalidInputError if it is missing, too long or has control characters."""
-    value = value.strip()
-    if required and not value:
-        raise InvalidInputError(f"“{field}” is required.", field=field)
-    if len(value) > limit:
-        raise InvalidInputError(f"“{field}” must be at most {limit} characters.", field=field)
-    # The Unicode categories "Cc" and "Cs" are control characters and surrogates. Newlines and tabs are allowed.
-    if any(unicodedata.category(character) in ("Cc", "Cs") for character in value if character not in "\n\t"):
-        raise InvalidInputError(f"“{field}” must not contain control characters.", field=field)
-    return value
 
 
 def clean_image_digest(value: str) -> str:
@@ -52,16 +35,6 @@ def clean_image_digest(value: str) -> str:
             "“image_digest” must be a digest such as sha256:4f53…, not a tag.", field="image_digest"
         )
     return digest
-
-
-def clean_name(value: str, field: str, *, limit: int) -> str:
-    """Like `clean_text`, but also rejects bidi controls and invisible characters, which allow spoofing."""
-    value = clean_text(value, field, limit=limit)
-    if any(character in INVISIBLE_CHARS for character in value):
-        raise InvalidInputError(
-            f"“{field}” must not contain invisible or bidirectional control characters.", field=field
-        )
-    return value
 
 
 def clean_slug(value: str, field: str, *, limit: int = 60) -> str:

@@ -9,13 +9,13 @@ from django.db import transaction
 from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import Principal, may
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Environment
 from apps.deployments.services import require_active
 from apps.detection import events
 from apps.detection.models import UserReport
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 
 
@@ -44,7 +44,7 @@ def create_report(
         organisation_id=environment.organisation_id,
         environment=environment,
         incident=incident,
-        text=clean_text(text, "text", limit=500, required=False),
+        text=clean_multiline_text(text, "text", limit=500, required=False),
         critical=critical,
         entered_by_id=accountable_person_id,
     )

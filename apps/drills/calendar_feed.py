@@ -15,11 +15,11 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core import icalendar, signed_links
 from apps.core.exceptions import ApplicationError, NotFoundError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.freezes import iter_freeze_events
 from apps.drills import events
 from apps.drills.models import Calendar
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
-from apps.incidents.plain_text import clean_text
 from apps.playbooks.permissions import may_read
 from apps.timeline.audit_log import record_event
 
@@ -36,7 +36,7 @@ def create(*, by: Person, name: str) -> Calendar:
     Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` if the person has too many feeds.
     """
     may_read(by).raise_if_denied()
-    name = clean_text(name, "name", limit=MAX_NAME_LENGTH)
+    name = clean_multiline_text(name, "name", limit=MAX_NAME_LENGTH)
     # Lock the user's row so that concurrent requests cannot exceed the limit.
     Person.objects.select_for_update(no_key=True).get(pk=by.pk)
     if Calendar.objects.filter(author=by, revoked_at=None).count() >= MAX_FEEDS_PER_PERSON:

@@ -12,6 +12,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import get_visibility
 from apps.approvals.rules import is_production
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Environment
 from apps.deployments.production import get_roles_reaching_production
 from apps.drills import events
@@ -20,7 +21,6 @@ from apps.drills.states import OPEN_STATES, DrillState, transition
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident, Severity
 from apps.incidents.permissions import may_declare
-from apps.incidents.plain_text import clean_text
 from apps.playbooks import lifecycle as playbook_lifecycle
 from apps.playbooks.definition import ActionStep
 from apps.playbooks.library import get_definition
@@ -120,7 +120,7 @@ def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
     _require_attended(drill)
     if outcome not in Outcome.values:
         raise InvalidInputError(f"The outcome must be one of: {', '.join(Outcome.values)}.", field="outcome")
-    lessons = clean_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
+    lessons = clean_multiline_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.HELD)  # completed
     if drill.incident and drill.incident.resolved_at is None:
         lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing
@@ -140,7 +140,7 @@ def cancel(drill: Drill, *, by: Person, reason: str) -> Drill:
     drill = lock_drill(drill)
     may_declare(by, drill.environment).raise_if_denied()
     _require_attended(drill)
-    reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH)
+    reason = clean_multiline_text(reason, "reason", limit=MAX_TEXT_LENGTH)
     transition(drill, DrillState.CALLED_OFF)
     if drill.incident and drill.incident.resolved_at is None:
         lifecycle.resolve(drill.incident, by=by, anyway=True)  # even if an alert is still firing

@@ -11,7 +11,7 @@ from django.db.models import Model
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope
 from apps.core.clock import database_now
-from apps.deployments.validation import INVISIBLE_CHARS
+from apps.core.parsing.text import INVISIBLE_CHARS
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 

@@ -13,10 +13,10 @@ from apps.accounts.models import Person, get_organisation_time_zone
 from apps.core.editing.forms import ConflictRow, EditConflictError
 from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.plain_text import clean_text
 from apps.postmortems import events, timeline_selection
 from apps.postmortems.document import render_metrics_table
 from apps.postmortems.draft import build_initial_content
@@ -247,7 +247,7 @@ def _require_latest(latest: PostmortemRevision, number: int) -> None:
 
 def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, object]:
     cleaned: dict[str, object] = {
-        name: clean_text(changes[name], name, limit=MAX_TEXT_LENGTH, required=False)
+        name: clean_multiline_text(changes[name], name, limit=MAX_TEXT_LENGTH, required=False)
         for name in SECTION_TITLES
         if name in changes
     }

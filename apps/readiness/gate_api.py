@@ -10,6 +10,7 @@ from ninja import Query, Router
 from pydantic import Field
 
 from apps.accounts.permissions import get_internal_visibility
+from apps.core.parsing.text import clean_name, clean_text
 from apps.databases.schedule import watch_for_migrations
 from apps.deployments import permissions, validation
 from apps.deployments.services import resolve_environment, resolve_service
@@ -85,8 +86,8 @@ def ask_gate(request: Request, query: Query[GateQuery]) -> GateResponse:
     permissions.may_see_releases(request.actor, environment).raise_if_denied()
     release_visibility = permissions.get_release_visibility(request.actor)
 
-    version = validation.clean_name(query.version, "version", limit=500)
-    commit = validation.clean_text(query.commit, "commit", limit=64, required=False)
+    version = clean_name(query.version, "version", limit=500)
+    commit = clean_text(query.commit, "commit", limit=64, required=False)
     release_name = add_digest(version, validation.clean_image_digest(query.image_digest))  # such as "v2@sha256:…"
     result = deploy_gate.evaluate_gate(
         service, environment, release_name, commit, release_visibility, get_internal_visibility(request.actor)

@@ -12,9 +12,9 @@ from django.db.models.functions import Now
 from apps.accounts.permissions import Actor
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
+from apps.core.parsing.text import clean_text
 from apps.deployments.models import Environment
 from apps.deployments.services import require_active
-from apps.deployments.validation import clean_text
 from apps.readiness import events, permissions
 from apps.readiness.models import GateOverride
 from apps.timeline.audit_log import record_event

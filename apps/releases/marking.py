@@ -7,7 +7,8 @@ from django.db.models import Q
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_text
+from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Release
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
@@ -23,7 +24,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     Raises InvalidInputError, or ForbiddenError unless `by` may clear every verdict.
     """
     permissions.may_register(by, deployment).raise_if_denied()
-    reason = validation.clean_text(reason, "reason", limit=500)
+    reason = clean_text(reason, "reason", limit=500)
     deployment = _lock_with_release(deployment)
     verdicts = [
         verdict for verdict in list_release_verdicts(deployment) if verdict.applies_to(deployment.environment_id)
@@ -46,7 +47,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
 def mark_unfit(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     """Mark a deployment, and with it its release, as known bad. Raises ForbiddenError or InvalidInputError."""
     permissions.may_register(by, deployment).raise_if_denied()
-    reason = validation.clean_text(reason, "reason", limit=500)
+    reason = clean_text(reason, "reason", limit=500)
     deployment = _lock_with_release(deployment)
     deployment.good = False
     deployment.save(update_fields=["good"])

@@ -16,7 +16,7 @@ from apps.communications.runner_outages import list_administrators
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
 from apps.core.locks import advisory_lock
-from apps.deployments.validation import clean_name
+from apps.core.parsing.text import clean_name
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers import encryption

@@ -18,11 +18,11 @@ from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Service
 from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
 from apps.incidents.models import Client
-from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider
 from apps.notifications.models import Notification
@@ -275,7 +275,7 @@ def create_route(
         with transaction.atomic():
             route = Route.objects.create(
                 organisation=organisation,
-                name=clean_text(name, "name", limit=120),
+                name=clean_multiline_text(name, "name", limit=120),
                 audience=audience,
                 timing=timing,
                 connection=connection,

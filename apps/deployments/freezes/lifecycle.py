@@ -12,7 +12,8 @@ from apps.accounts.models import Organisation, Person
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_text
+from apps.deployments import events, permissions
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, lock_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze, Schedule, ScheduleInput, Service
@@ -42,7 +43,7 @@ def start_freeze(
     _validate_scope(stops, scope, service, environment)
     subject_by_scope = {"environment": environment, "service": service}
     permissions.may_freeze(by, scope, subject_by_scope.get(scope)).raise_if_denied()
-    reason = validation.clean_text(reason, "reason", limit=2000)
+    reason = clean_text(reason, "reason", limit=2000)
     cleaned_schedule = clean_schedule(organisation, schedule, stops=stops, scope=scope) if schedule else None
     if scope == "all":
         return freeze_all(organisation, by=by, stops=stops, reason=reason)

@@ -29,7 +29,8 @@ from apps.approvals.rules import (
 from apps.approvals.voters import list_open_slots, require_other_approver
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_text
+from apps.deployments import events, permissions
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, recompute_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze, Occurrence
@@ -52,7 +53,7 @@ def request_lift(
     no other person may approve.
     """
     permissions.may_request_lift(by, freeze).raise_if_denied()
-    reason = validation.clean_text(reason, "reason", limit=2000)
+    reason = clean_text(reason, "reason", limit=2000)
     # Lock the freeze, then reload it with its latest request, which may have changed while waiting for the lock.
     Freeze.objects.select_for_update(no_key=True).get(pk=freeze.pk)
     freeze = Freeze.objects.select_related("approval_request").get(pk=freeze.pk)
@@ -152,7 +153,7 @@ def cancel_own_freeze(freeze: Freeze, *, by: Person, reason: str) -> Freeze:
     freeze = _lock_freeze(freeze)
     now = database_now()
     permissions.may_cancel_freeze(by, freeze, now).raise_if_denied()
-    reason = validation.clean_text(reason, "reason", limit=2000)
+    reason = clean_text(reason, "reason", limit=2000)
     _require_active(freeze)
     freeze.lifted_at = now
     freeze.lifted_by = by

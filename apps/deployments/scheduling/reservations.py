@@ -17,7 +17,8 @@ from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_text
+from apps.deployments import events, permissions
 from apps.deployments.models import Environment, Reservation
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
@@ -63,7 +64,7 @@ def reserve(environment: Environment, *, by: Person, reason: str, until: datetim
     now = timezone.now()
     if not now < until <= now + MAX_DURATION:
         raise InvalidInputError("Enter an end time within the next 30 days.", field="until")
-    reason = validation.clean_text(reason, "reason", limit=200)
+    reason = clean_text(reason, "reason", limit=200)
 
     unreleased = Reservation.objects.filter(environment=environment, released_at=None)
     unreleased.filter(until__lte=now).update(released_at=F("until"))  # close expired reservations
@@ -112,7 +113,7 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
     reservation = get_active_reservation(environment)
     if reservation is None:
         raise ApplicationError(f"{environment} is not reserved. No request was sent.", code="free")
-    reason = validation.clean_text(reason, "reason", limit=300)
+    reason = clean_text(reason, "reason", limit=300)
     recent_requests = Event.objects.filter(
         organisation_id=environment.organisation_id,
         kind=events.RESERVATION_REQUESTED.name,

@@ -12,7 +12,8 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Actor, Principal
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_name
+from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Environment, ReleaseWindow
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
@@ -102,7 +103,7 @@ def plan_window(
         environment=environment,
         starts_at=starts_at,
         ends_at=ends_at,
-        name=validation.clean_name(name, "name", limit=120),
+        name=clean_name(name, "name", limit=120),
         created_by_id=by.pk,
     )
     zone = ZoneInfo(environment.organisation.time_zone)

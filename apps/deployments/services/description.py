@@ -10,6 +10,7 @@ from django.db import transaction
 
 from apps.accounts.permissions import Actor, can_see
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_name, clean_text
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Service, ServiceComponent
 from apps.deployments.services.renaming import rename_service
@@ -94,7 +95,7 @@ def change_service(
         rename_service(service, slug, by=by)
 
     new_values = {
-        "name": None if name is None else validation.clean_name(name, "name", limit=120),
+        "name": None if name is None else clean_name(name, "name", limit=120),
         "description": _clean_optional_text(description, "description", 2000),
         "rto_minutes": None if rto_minutes is None else validation.clean_rto_minutes(rto_minutes),
         "audience": _clean_optional_text(audience, "audience", 200),
@@ -137,7 +138,7 @@ FIELD_LABELS = {
 
 
 def _clean_optional_text(value: str | None, field: str, limit: int) -> str | None:
-    return None if value is None else validation.clean_text(value, field, limit=limit, required=False)
+    return None if value is None else clean_text(value, field, limit=limit, required=False)
 
 
 def _set_components(service: Service, names: Sequence[str]) -> bool:
@@ -187,9 +188,9 @@ def _build_dependency(service: Service, spec: DependencySpec, position: int) -> 
     return Dependency(
         organisation_id=service.organisation_id,
         service=service,
-        purpose=validation.clean_text(spec.purpose, "dependencies", limit=60, required=False),
+        purpose=clean_text(spec.purpose, "dependencies", limit=60, required=False),
         internal_service=spec.service,
-        name="" if spec.service else validation.clean_name(spec.name, "dependencies", limit=120),
-        status_url=validation.clean_text(spec.status_url, "dependencies", limit=500, required=False),
+        name="" if spec.service else clean_name(spec.name, "dependencies", limit=120),
+        status_url=clean_text(spec.status_url, "dependencies", limit=500, required=False),
         position=position,
     )

@@ -19,6 +19,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import void_request
 from apps.approvals.rules import is_production
 from apps.core.exceptions import ApplicationError
+from apps.core.parsing.text import clean_name, clean_text
 from apps.deployments import events, permissions, validation
 from apps.deployments.freezes.kill_switch import create_switch, lock_organisation
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
@@ -66,10 +67,10 @@ def create_service(
     service = Service(
         organisation=organisation,
         slug=validation.clean_slug(slug, "slug"),
-        name=validation.clean_name(name, "name", limit=120),
-        description=validation.clean_text(description, "description", limit=2000, required=False),
+        name=clean_name(name, "name", limit=120),
+        description=clean_text(description, "description", limit=2000, required=False),
         rto_minutes=validation.clean_rto_minutes(rto_minutes),
-        audience=validation.clean_text(audience, "audience", limit=200, required=False),
+        audience=clean_text(audience, "audience", limit=200, required=False),
     )
     _insert_unique(service, f"A service with the slug “{service.slug}” already exists, or had it before a rename.")
     record_event(events.SERVICE_CREATED, service, by=by, service=service.name)

@@ -11,6 +11,7 @@ from django.utils.encoding import iri_to_uri
 
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.name_lists import split_lines
+from apps.core.parsing.text import clean_name
 from apps.deployments.models import (
     DEFAULT_ERROR_THRESHOLD_PERCENT,
     MAX_INTERVAL_SECONDS,
@@ -23,7 +24,7 @@ from apps.deployments.models import (
     MonitoringChange,
     MonitoringHeaders,
 )
-from apps.deployments.validation import HEADER_NAME_RE, clean_name
+from apps.deployments.validation import HEADER_NAME_RE
 from apps.providers import encryption
 from apps.providers.runners import borrow_connection
 from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS

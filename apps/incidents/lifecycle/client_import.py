@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
+from apps.core.parsing.text import clean_name
 from apps.core.parsing.whitespace import normalise_whitespace
-from apps.deployments import validation
 from apps.incidents.lifecycle import terms
 from apps.web.bulk_import import (
     ACCOUNT_STATUS_COLUMN,
@@ -44,7 +44,7 @@ def build_row_parser(context: ImportContext) -> RowParser:
         status = read_account_status(row)
         if status.skip_reason:
             return ImportEntry.for_skipped_row(row, status.skip_reason)
-        name = normalise_whitespace(validation.clean_name(row.cells.get("name", ""), "name", limit=120))
+        name = normalise_whitespace(clean_name(row.cells.get("name", ""), "name", limit=120))
         key = name.casefold()
         existing_name = existing_names.get(key)
         duplicate_message = f"Already exists as {existing_name}." if existing_name else ""

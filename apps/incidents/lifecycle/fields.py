@@ -8,8 +8,8 @@ from django.utils import timezone
 
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments import validation
-from apps.incidents.plain_text import clean_text
 
 MAX_TEXT_LENGTH = 4000
 
@@ -19,11 +19,11 @@ def clean_title(text: str) -> str:
     text = " ".join(text.split())
     if not text:
         raise InvalidInputError("Enter a title.", field="title")
-    return clean_text(text, "title", limit=200)
+    return clean_multiline_text(text, "title", limit=200)
 
 
 def clean_summary(text: str) -> str:
-    return clean_text(text, "summary", limit=MAX_TEXT_LENGTH, required=False)
+    return clean_multiline_text(text, "summary", limit=MAX_TEXT_LENGTH, required=False)
 
 
 def clean_started_at(started_at: datetime | None) -> datetime:
@@ -62,5 +62,5 @@ def clean_affected_percent(value: float | None) -> float | None:
 
 def format_reason_suffix(reason: str) -> str:
     """Return ": <reason>" for appending to a sentence, or "" if no reason was given."""
-    reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH, required=False)
+    reason = clean_multiline_text(reason, "reason", limit=MAX_TEXT_LENGTH, required=False)
     return f": {reason}" if reason else ""

@@ -16,6 +16,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
 from apps.deployments.services import require_active
 from apps.incidents import events
@@ -32,7 +33,6 @@ from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import format_value
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
-from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
@@ -346,7 +346,7 @@ def resolve(
     incident.rto_minutes = incident.service.rto_minutes
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at", "rto_minutes"])
 
-    note = clean_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
+    note = clean_multiline_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
     if note:
         record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=note)
     if breaches:
@@ -367,7 +367,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
     """
     incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
-    reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
+    reason = clean_multiline_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
     if incident.state != IncidentState.RESOLVED:
         raise ApplicationError(f"{incident.reference} is already open. Nothing was changed.", state=incident.state)
     for environment in scope.get_environments(incident):
@@ -397,7 +397,7 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     if incident.state != IncidentState.RESOLVED:
         raise ApplicationError("Resolve the incident before closing it. Nothing was changed.", state=incident.state)
     open_count = len(list_open_follow_ups(incident))
-    reason = clean_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
+    reason = clean_multiline_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
     if open_count and not reason:
         visible_titles = list_open_titles(incident, get_internal_visibility(by))
         examples = visible_titles[:3]

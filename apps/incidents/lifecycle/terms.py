@@ -12,11 +12,10 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Actor, may
 from apps.approvals.rules import normalise_severity
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_multiline_text, clean_name, clean_text
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
-from apps.deployments import validation
 from apps.incidents import events
 from apps.incidents.models import URGENT_SEVERITIES, Client, Incident, Severity, SeverityDefinition
-from apps.incidents.plain_text import clean_text
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.durations import format_duration
 
@@ -109,8 +108,8 @@ def define_severity(
     severity = parse_severity(organisation.pk, severity)
     if respond_minutes is not None and not 1 <= respond_minutes <= MAX_RESPONSE_MINUTES:
         raise InvalidInputError("Response time must be between 1 minute and 1 week.", field="respond_minutes")
-    name = validation.clean_text(name, "name", limit=40, required=False)
-    meaning = clean_text(meaning, "meaning", limit=300, required=False)  # this variant also accepts CRLF line endings
+    name = clean_text(name, "name", limit=40, required=False)
+    meaning = clean_multiline_text(meaning, "meaning", limit=300, required=False)
     single_line_meaning = " ".join(meaning.split())
     values = {"name": name, "meaning": single_line_meaning, "respond_minutes": respond_minutes}
 
@@ -140,7 +139,7 @@ def set_clients(organisation: Organisation, *, by: Actor, names: Sequence[str]) 
     may(by, ADMINISTER).raise_if_denied()
     if len(names) > MAX_CLIENTS:
         raise InvalidInputError(f"You can add at most {MAX_CLIENTS} clients.", field="names")
-    clean_names = [normalise_whitespace(validation.clean_name(name, "names", limit=120)) for name in names]
+    clean_names = [normalise_whitespace(clean_name(name, "names", limit=120)) for name in names]
     # In reverse order, an earlier spelling overwrites a later one.
     spellings = {name.casefold(): name for name in reversed(clean_names)}
     unique_names = spellings.values()

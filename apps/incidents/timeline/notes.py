@@ -15,13 +15,13 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments import validation
 from apps.incidents import events
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import scope
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.permissions import may_lead
-from apps.incidents.plain_text import clean_text
 from apps.incidents.timeline.file_types import detect_file_type
 from apps.timeline.audit_log import DetailValue, record_event
 
@@ -66,7 +66,7 @@ def add_note(
         author=by,
         occurred_at=event_time,
         backdated=is_backdated,
-        text=clean_text(text, "text", limit=MAX_NOTE_LENGTH),
+        text=clean_multiline_text(text, "text", limit=MAX_NOTE_LENGTH),
     )
     attachments = _store_files(note, files)
     event_kind = events.NOTE_BACKDATED if is_backdated else events.NOTE_ADDED
@@ -105,7 +105,7 @@ def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None =
     raise_if_merged(note.incident, by)
     if note.author_id != by.pk:
         raise ForbiddenError("Only the author can edit this note. Add a new note instead.")
-    text = clean_text(text, "text", limit=MAX_NOTE_LENGTH)
+    text = clean_multiline_text(text, "text", limit=MAX_NOTE_LENGTH)
     event_time = _clean_occurred_at(occurred_at, timezone.now()) if occurred_at else note.occurred_at
     if text == note.text and event_time == note.occurred_at:
         return note

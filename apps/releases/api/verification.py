@@ -8,7 +8,8 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.core.exceptions import NotFoundError
-from apps.deployments import permissions, validation
+from apps.core.parsing.text import clean_text
+from apps.deployments import permissions
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.deployments.services import resolve_deployment_id, resolve_environment, resolve_service
 from apps.releases.api.schemas import (
@@ -81,7 +82,7 @@ def verify_deployment(request: Request, id: str, body: VerificationRequest | Non
     """
     rest_api.require_scope(request, rest_api.WRITE)
     deployment = rest_api.get_or_404(Deployment, request, pk=resolve_deployment_id(id))
-    reason = validation.clean_text(body.reason if body else "", "reason", limit=500, required=False)
+    reason = clean_text(body.reason if body else "", "reason", limit=500, required=False)
     verify_again(deployment, by=rest_api.get_actor(request), reason=reason)
     deployment.refresh_from_db()
     return Status(202, DeploymentResponse.from_model(deployment, request.actor))

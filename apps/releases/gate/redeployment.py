@@ -23,7 +23,8 @@ from apps.approvals.requests import Fact, request_approval
 from apps.approvals.rules import PolicyDecision, SubjectPolicy, evaluate_policy
 from apps.approvals.voters import require_other_approver
 from apps.core.exceptions import ApplicationError
-from apps.deployments import events, permissions, validation
+from apps.core.parsing.text import clean_name, clean_text
+from apps.deployments import events, permissions
 from apps.deployments.models import Environment, Pin
 from apps.deployments.services import get_environment_names, require_active
 from apps.releases.gate import lookup
@@ -49,9 +50,9 @@ def request_redeployment(
     permissions.may_register(by, environment).raise_if_denied()
     require_active(environment)
     content = {
-        "version": validation.clean_name(version, "version", limit=100),
-        "root_cause": validation.clean_text(root_cause, "root_cause", limit=2000),
-        "evidence": validation.clean_text(evidence, "evidence", limit=2000),
+        "version": clean_name(version, "version", limit=100),
+        "root_cause": clean_text(root_cause, "root_cause", limit=2000),
+        "evidence": clean_text(evidence, "evidence", limit=2000),
     }
     lock_rules_shared(environment.organisation_id)
     pin = _lock_blocking_pin(environment, content["version"])  # the deploy block that the rollback left

@@ -17,9 +17,10 @@ from apps.accounts.permissions import Principal, may_in_any_scope
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import starts_with_date
 from apps.core.parsing.name_lists import parse_identifiers
+from apps.core.parsing.text import clean_name, clean_text
 from apps.core.parsing.whitespace import excerpt
 from apps.core.pickers.form_fields import PickerField
-from apps.deployments import permissions, validation
+from apps.deployments import permissions
 from apps.deployments.models import Deployment, Environment, list_spellings
 from apps.deployments.services import format_archived_reason
 from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
@@ -92,13 +93,13 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
         if status.skip_reason:
             return ImportEntry.for_skipped_row(row, status.skip_reason)
         environment = _resolve_environment(cells, environments, import_request.options.get("environment"))
-        version = validation.clean_name(cells.get("version", ""), "version", limit=100)
-        reference = validation.clean_name(cells.get("reference", "") or version, "reference", limit=200)
+        version = clean_name(cells.get("version", ""), "version", limit=100)
+        reference = clean_name(cells.get("reference", "") or version, "reference", limit=200)
         timestamp = read_timestamp(row, "deployed_at", date_order=import_request.date_order, default_zone=zone, now=now)
         summary = " ".join(cells.get("summary", "").split())
         text_fields = {
-            "commit": validation.clean_text(cells.get("commit", ""), "commit", limit=64, required=False),
-            "author": validation.clean_text(cells.get("author", ""), "author", limit=200, required=False),
+            "commit": clean_text(cells.get("commit", ""), "commit", limit=64, required=False),
+            "author": clean_text(cells.get("author", ""), "author", limit=200, required=False),
             "summary": summary[:MAX_SUMMARY_LENGTH],
         }
         flags = parse_identifiers(cells.get("flags", ""))

@@ -13,6 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Actor
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.parsing.text import clean_name, clean_text
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import SOURCE_REGISTRATION, Deployment, Environment, list_spellings
 from apps.deployments.services import get_deployment_names, lock_environment, require_locked_active
@@ -85,20 +86,20 @@ def register_deployment(
     require_locked_active(environment)
     registration = Registration(
         deployed_at=validation.clean_timestamp(deployed_at, "deployed_at"),
-        version=validation.clean_name(version, "version", limit=100),
-        commit=validation.clean_text(commit, "commit", limit=64, required=False),
+        version=clean_name(version, "version", limit=100),
+        commit=clean_text(commit, "commit", limit=64, required=False),
         image_digest=validation.clean_image_digest(image_digest),
-        author=validation.clean_text(author, "author", limit=200, required=False),
-        summary=validation.clean_text(summary, "summary", limit=300, required=False),
+        author=clean_text(author, "author", limit=200, required=False),
+        summary=clean_text(summary, "summary", limit=300, required=False),
         good=good,
         preview_reviewed=preview_reviewed,
         flags=validation.clean_string_list(flags, "flags"),
         migrations=validation.clean_migrations(migrations or ()),
         migrations_reported=migrations is not None,
         env_changes=validation.clean_env_changes(env_changes),
-        losses=[validation.clean_text(loss, "losses", limit=300) for loss in losses],
+        losses=[clean_text(loss, "losses", limit=300) for loss in losses],
         playbook=_clean_playbook_slug(environment, playbook),
-        reference=validation.clean_name(reference, "reference", limit=200) if reference.strip() else "",
+        reference=clean_name(reference, "reference", limit=200) if reference.strip() else "",
     )
     successful_report = report if report and not report.problem else None
     return _store_registration(environment, registration, successful_report, by, has_time=deployed_at is not None)

@@ -17,8 +17,8 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.locks import advisory_lock
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import ReleaseWindow
-from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.maintenance import approval
 from apps.status_pages.maintenance.publishing import Announcement, get_model_fields, publish, save_revision
@@ -123,10 +123,10 @@ def _validate_announcement(
     if not announcement.starts_at < announcement.ends_at <= announcement.starts_at + MAX_DURATION:
         raise InvalidInputError("The end time must be after the start time and within 14 days of it.", field="ends_at")
 
-    title = clean_text(announcement.title, "title", limit=200)
+    title = clean_multiline_text(announcement.title, "title", limit=200)
     cleaned = Announcement(
         title=" ".join(title.split()),
-        text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
+        text=clean_multiline_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
         starts_at=announcement.starts_at,
         ends_at=announcement.ends_at,
         component_ids=tuple(sorted(component.pk for component in components)),

@@ -21,6 +21,7 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, filter_visible_to, may
 from apps.core.exceptions import NotFoundError
+from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Environment, non_production_filter
 from apps.incidents.impact import (
     ImpactPeriod,
@@ -32,7 +33,6 @@ from apps.incidents.impact import (
     sum_duration,
 )
 from apps.incidents.models import AffectedEnvironment, Incident, IncidentImpact
-from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.status_pages import events, status_labels
@@ -312,8 +312,10 @@ def configure(
     disabled. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
-    intro = clean_text(intro, field="words", limit=MAX_INTRO_LENGTH, required=False)  # the intro's name in errors
-    names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
+    intro = clean_multiline_text(
+        intro, field="words", limit=MAX_INTRO_LENGTH, required=False
+    )  # the intro's name in errors
+    names = {environment_id: clean_multiline_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open
     page.open = open

@@ -7,8 +7,8 @@ from django.db import transaction
 from apps.accounts.permissions import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
+from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.duplicates import raise_if_merged
-from apps.incidents.plain_text import clean_text
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import approval, fact_check
@@ -29,7 +29,7 @@ def correct_update(update: Update, *, by: Principal, text: str) -> Update | Appr
     may_post_update(by, incident).raise_if_denied()
     raise_if_merged(incident, by)
     locked_update = Update.objects.select_for_update(of=("self",)).get(pk=update.pk)
-    text = clean_text(text, "text", limit=MAX_TEXT_LENGTH)
+    text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
     if text == locked_update.text:
         return locked_update
     fact_check.validate_text(incident, locked_update.audience, text)

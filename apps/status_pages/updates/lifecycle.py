@@ -14,11 +14,10 @@ from apps.accounts.permissions import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing.text import clean_multiline_text, clean_name
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments import validation
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
 from apps.status_pages.models import Update
@@ -79,8 +78,8 @@ def post_update(
     incident = lock_incident(incident.pk, incident.organisation_id)
     may_write_update(by, incident, audience).raise_if_denied()
     audience = _validate_audience(audience)
-    text = clean_text(text, "text", limit=MAX_TEXT_LENGTH)
-    subject = clean_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
+    text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
+    subject = clean_multiline_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
     fields: dict[str, str | bool] = {
         "audience": audience,
         "text": text,
@@ -90,7 +89,7 @@ def post_update(
     }
     if audience == Visibility.INTERNAL and channel.strip():
         may_post_update(by, incident).raise_if_denied()  # outsiders may read the channel
-        fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
+        fields["channel"] = clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
     fact_check.validate_text(incident, audience, text)
     if subject:
         fact_check.validate_text(incident, audience, subject, field="subject")

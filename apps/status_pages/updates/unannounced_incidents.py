@@ -10,9 +10,9 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from apps.accounts.permissions import Principal
 from apps.core.exceptions import ApplicationError
+from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident, Severity
-from apps.incidents.plain_text import clean_text
 from apps.status_pages import events
 from apps.status_pages.models import Component, PublicUpdateWaiver, StatusPage, Update
 from apps.status_pages.permissions import may_post_update
@@ -57,7 +57,7 @@ def mark_not_public(incident: Incident, *, by: Principal, reason: str) -> Public
     """
     incident = lock_incident(incident.pk, incident.organisation_id)
     may_post_update(by, incident).raise_if_denied()
-    reason = clean_text(reason, "reason", limit=MAX_REASON_LENGTH)
+    reason = clean_multiline_text(reason, "reason", limit=MAX_REASON_LENGTH)
     if decision := PublicUpdateWaiver.objects.filter(incident=incident).first():
         return decision
     if incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists():

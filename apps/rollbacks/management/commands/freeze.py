@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from apps.deployments import validation
+from apps.core.parsing.text import clean_text
 from apps.deployments.freezes import (
     FreezeScheduleForm,
     attach_shared_connections,
@@ -40,7 +40,7 @@ class Command(BaseCommand):
         frozen_activity = options["stops"]  # for example, "deployments"
         schedule = _parse_schedule(options, person.organisation.time_zone)
         with as_command_error():
-            reason = validation.clean_text(options["reason"], "reason", limit=2000)
+            reason = clean_text(options["reason"], "reason", limit=2000)
             if target.scope == "all":
                 # A freeze of all organisations cannot be scheduled, so this raises if any times were given.
                 clean_schedule(person.organisation, schedule, stops=frozen_activity, scope="all")
