@@ -95,12 +95,12 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
     chat_account = ChatAccount(
         organisation_id=by.organisation_id,
         person=by,
-        signer=get_secret_fingerprint(token.connection),  # a chat is identified by its signing secret
+        secret_fingerprint=get_secret_fingerprint(token.connection),
         team=token.team,  # the workspace ID
         account=token.account,
         name=token.name or token.account,
         connection_name=token.connection.name,
-        ticket=token.nonce,
+        token_nonce=token.nonce,
         expires_at=now + LINK_TTL,
     )
     try:
@@ -116,7 +116,7 @@ def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
     enqueue(
         token.connection,
         f"{text} If this is not you, contact them.",
-        reason=f"linked:{chat_account.pk}",
+        deduplication_key=f"linked:{chat_account.pk}",
         scopes=(),
         channel=chat_account.account,
     )
@@ -130,7 +130,7 @@ def _end_replaced_links(token: LinkToken, by: Person, now: datetime) -> None:
     """
     existing_links = ChatAccount.objects.filter(
         organisation_id=by.organisation_id,
-        signer=get_secret_fingerprint(token.connection),  # a chat is identified by its signing secret
+        secret_fingerprint=get_secret_fingerprint(token.connection),
         account=token.account,
         ended_at=None,
     )

@@ -21,7 +21,6 @@ APPROVE = "approve"
 REJECT = "reject"
 READ = "read"
 ACKNOWLEDGE_PAGE = "acknowledge_page"
-MAX_REASON_LENGTH = 120
 # What a Slack card is sure to show in full. The text is measured after escaping, and leaves room for mentions.
 MAX_CARD_TEXT_LENGTH, MAX_CARD_FACTS, MAX_CARD_FACT_LENGTH = 1900, 10, 333
 MAX_STORED_TITLE_LENGTH = 300  # a request's title is cut at this length

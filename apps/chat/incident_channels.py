@@ -45,7 +45,7 @@ BACKOFF = Backoff(2, 5, 15, 30, 60)
 MAX_ATTEMPTS = 8
 MAX_NAME_CONFLICTS = 4
 MAX_BASE_NAME_LENGTH = 60
-CHANNEL_CARD_PREFIX = "channel:"  # `reason` prefix of the first message in a channel
+CHANNEL_CARD_PREFIX = "channel:"  # deduplication key prefix of the first message in a channel
 
 
 @dataclass(frozen=True)
@@ -66,7 +66,9 @@ def get_chat_link(incident: Incident) -> ChatLink | None:
     if channel:
         return ChatLink(f"#{channel.name} in {channel.connection_name}", channel.url)
 
-    thread_roots = Notification.objects.filter(incident=incident, reason=f"{THREAD_ROOT_PREFIX}{incident.pk}")
+    thread_roots = Notification.objects.filter(
+        incident=incident, deduplication_key=f"{THREAD_ROOT_PREFIX}{incident.pk}"
+    )
     linkable_roots = thread_roots.filter(is_in_current_chat).exclude(external_url="").order_by("created_at")
     root = linkable_roots.values("external_url", "connection__name").first()
     if root is None:
@@ -132,7 +134,7 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
 def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
     """Redirect a message that the incident's own channel rejected to the incident's thread. True if redirected."""
     # The channel's opening message only repeats the card that starts the thread.
-    is_opening_message = notification.reason.startswith(CHANNEL_CARD_PREFIX)
+    is_opening_message = notification.deduplication_key.startswith(CHANNEL_CARD_PREFIX)
     if is_opening_message or not is_in_channel(notification):
         return False
     return _move(notification, _get_default_channel(notification.required_connection), attempt)
@@ -144,7 +146,7 @@ def is_in_channel(notification: Notification) -> bool:
 
 
 def is_thread_root(notification: Notification) -> bool:
-    return notification.reason.startswith(THREAD_ROOT_PREFIX)
+    return notification.deduplication_key.startswith(THREAD_ROOT_PREFIX)
 
 
 def _get_open_channels(notification: Notification) -> QuerySet[IncidentChannel]:
@@ -254,7 +256,7 @@ def _save_success(lease: Lease[IncidentChannel], reference: str, url: str, note:
     enqueue_in_thread(
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
-        reason=f"{CHANNEL_CARD_PREFIX}{incident.pk}",  # the deduplication key
+        deduplication_key=f"{CHANNEL_CARD_PREFIX}{incident.pk}",
         scopes=(),
         live_kind=LiveMessageKind.INCIDENT,
         incident=incident,

@@ -101,4 +101,6 @@ def mention_channel(event: Event) -> None:
 
 def _post(chat: Connection, event: Event, incident: Incident, mentions: tuple[str, ...] = ()) -> None:
     text = f"{event.text}\n{settings.BASE_URL}{incident.get_absolute_url()}"
-    enqueue_in_thread(chat, text, reason=f"event:{event.pk}", scopes=(), mentions=list(mentions), incident=incident)
+    enqueue_in_thread(
+        chat, text, deduplication_key=f"event:{event.pk}", scopes=(), mentions=list(mentions), incident=incident
+    )

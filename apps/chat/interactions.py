@@ -15,11 +15,11 @@ from uuid import uuid4
 from django.db import DatabaseError
 
 from apps.accounts.events import ACTION_DENIED
-from apps.chat import accounts, buttons, commands, submissions, votes
+from apps.chat import accounts, commands, submissions, votes
 from apps.chat.command_context import RUN_COMMAND
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.notifications.formats import get_chat_provider
-from apps.notifications.outbox import enqueue
+from apps.notifications.outbox import MAX_KEY_LENGTH, enqueue
 from apps.providers.connections import CredentialsWithheldError, DeferredReply, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
@@ -97,8 +97,8 @@ def _open_dialog(
     if interaction.command:
         return provider.render_command_response(commands.build_retry_message(text, interaction))
     # Only the response to a slash command can carry a message, so send a direct message instead.
-    deduplication_key = f"dialog:{delivery}"[: buttons.MAX_REASON_LENGTH]
-    enqueue(connection, f"{text} Try again.", reason=deduplication_key, scopes=(), channel=interaction.user)
+    deduplication_key = f"dialog:{delivery}"[:MAX_KEY_LENGTH]
+    enqueue(connection, f"{text} Try again.", deduplication_key=deduplication_key, scopes=(), channel=interaction.user)
     return ""
 
 

@@ -137,7 +137,7 @@ def _edit_message(live_message: LiveMessage, message: Message) -> Outcome:
         idempotency_key=str(notification.pk),
         attempt_id=str(uuid4()),
         marker=str(notification.pk),
-        reason=notification.reason,
+        reason=notification.deduplication_key,
         deadline_seconds=TIMEOUT_SECONDS,
     )
     try:

@@ -215,7 +215,7 @@ def _list_entered_values(dialog: Dialog) -> list[str]:
 
 
 def _send_direct_message(stored: ChatSubmission, text: str) -> None:
-    enqueue(stored.connection, text, reason=f"submission:{stored.pk}", scopes=(), channel=stored.account)
+    enqueue(stored.connection, text, deduplication_key=f"submission:{stored.pk}", scopes=(), channel=stored.account)
 
 
 def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:

@@ -30,7 +30,7 @@ def enqueue_in_thread(
     connection: Connection,
     text: str,
     *,
-    reason: str,
+    deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str = "",
     live_kind: str = "",
@@ -41,14 +41,16 @@ def enqueue_in_thread(
     `live_kind`, if set, makes a chat message a status card that is later edited in place.
     """
     notifications = Notification.objects.filter(
-        organisation_id=connection.organisation_id, reason=reason, connection=connection
+        organisation_id=connection.organisation_id, deduplication_key=deduplication_key, connection=connection
     )
     is_chat = get_chat_provider(connection) is not None
     incident = fields.get("incident")
     is_reply = is_chat and "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
     if is_reply and isinstance(incident, Incident) and not notifications.exists():
         enqueue_thread_root(connection, incident)
-    created = outbox.enqueue(connection, text, reason=reason, scopes=scopes, subject=subject, **fields)
+    created = outbox.enqueue(
+        connection, text, deduplication_key=deduplication_key, scopes=scopes, subject=subject, **fields
+    )
     if created and live_kind and is_chat:
         LiveMessage.objects.create(
             organisation_id=connection.organisation_id,
@@ -64,15 +66,15 @@ def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
 
     A root that is waiting for a retry is made due immediately, because a reply depends on it.
     """
-    dedupe_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
+    root_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
     fields: NotificationFields = {"incident": incident, "mentions": mentions}
     created = enqueue_in_thread(
-        connection, text, reason=dedupe_key, scopes=(), live_kind=LiveMessageKind.INCIDENT, **fields
+        connection, text, deduplication_key=root_key, scopes=(), live_kind=LiveMessageKind.INCIDENT, **fields
     )
     if not created:
-        waiting_roots = Notification.objects.filter(connection=connection, reason=dedupe_key, state="waiting")
+        waiting_roots = Notification.objects.filter(connection=connection, deduplication_key=root_key, state="waiting")
         waiting_roots.update(next_attempt_at=database_now())
     return created
 

@@ -8,11 +8,11 @@ from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import Ballot, cast_vote
 from apps.chat import accounts
-from apps.chat.buttons import APPROVE, MAX_REASON_LENGTH, REJECT, get_request_url, may_vote_in_chat
+from apps.chat.buttons import APPROVE, REJECT, get_request_url, may_vote_in_chat
 from apps.chat.group_progress import list_decided_together
 from apps.chat.live_messages import build_request_card
 from apps.core.exceptions import ApplicationError, deny
-from apps.notifications.outbox import enqueue
+from apps.notifications.outbox import MAX_KEY_LENGTH, enqueue
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import ChatInteraction
 
@@ -26,8 +26,10 @@ REQUEST_MISSING_MESSAGE = "This approval request no longer exists. Your decision
 def handle_vote(connection: Connection, interaction: ChatInteraction, delivery: str) -> None:
     """Cast the vote of a pressed button, and queue an ephemeral reply with the result."""
     reply = _cast_vote(connection, interaction)
-    key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
-    enqueue(connection, reply, reason=key, scopes=(), channel=interaction.channel, recipients=[interaction.user])
+    key = f"pressed:{delivery}"[:MAX_KEY_LENGTH]
+    enqueue(
+        connection, reply, deduplication_key=key, scopes=(), channel=interaction.channel, recipients=[interaction.user]
+    )
 
 
 def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:

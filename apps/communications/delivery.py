@@ -19,7 +19,7 @@ def _after_attempt(notification: Notification, outcome: Outcome) -> bool:
     if notification.state == "waiting":
         prepare_retry(notification, outcome)
         return False
-    if notification.subscribers:  # the whole mailing was recorded when it was queued
+    if notification.subscriber_count:  # the whole mailing was recorded when it was queued
         return finalize_notification(notification, outcome)
     return notification.state == "delivered" or not is_obsolete(notification)
 

@@ -73,7 +73,7 @@ class EventMessage(NamedTuple):
     """The text that announces an event, and the key under which its notifications are deduplicated."""
 
     summary: str
-    reason: str
+    deduplication_key: str
 
 
 def _page_on_call(event: Event, request: ApprovalRequest, text: str) -> int:
@@ -86,7 +86,7 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str) -> int:
     return enqueue_trigger(
         pager,
         text,
-        reason=deduplication_key,
+        deduplication_key=deduplication_key,
         scopes=[get_scope(request)],
         subject=_format_subject(event, request),
         incident=event.incident,
@@ -130,7 +130,13 @@ def notify_of_event(event: Event) -> int:
     for chat in list_connections("chat", connection_owner, event.organisation_id):
         # Several events can share one channel message. With `direct_text`, their recipients still get direct messages.
         queued_count += post_and_mention(
-            chat, recipients, text, reason=deduplication_key, scopes=scopes, direct_text=lambda _: text, **related
+            chat,
+            recipients,
+            text,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            direct_text=lambda _: text,
+            **related,
         )
 
     if isinstance(subject, ApprovalRequest) and is_overdue:
@@ -143,7 +149,7 @@ def notify_of_event(event: Event) -> int:
     queued_count += notify_people(
         RecipientChannels(recipients, connection_owner, event.organisation_id),
         summary,
-        reason=deduplication_key,
+        deduplication_key=deduplication_key,
         scopes=scopes,
         subject=_format_subject(event, subject),
         link_url=link,
@@ -159,30 +165,35 @@ def post_and_mention(
     people: Iterable[Person],
     text: str,
     *,
-    reason: str,
+    deduplication_key: str,
     scopes: Sequence[Scope],
     direct_text: Callable[[Person], str] | None = None,
     **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue a channel message that mentions `people`, and a direct message to each one with a linked account.
 
-    Return the number queued. `reason` is the deduplication key. `direct_text` words each person's direct message.
+    Return the number queued. `direct_text` words each person's direct message.
     """
     repeats_channel_text = direct_text is None
-    if repeats_channel_text and Notification.objects.filter(connection=chat, reason=reason).exists():
+    if (
+        repeats_channel_text
+        and Notification.objects.filter(connection=chat, deduplication_key=deduplication_key).exists()
+    ):
         return 0  # the channel message is a duplicate, so skip its direct copies too
     recipients = {person.pk: person for person in people if PersonalChannel.CHAT not in person.disabled_channels}
     accounts = get_linked_accounts(chat, list(recipients))
     with transaction.atomic():
         mentions = sorted(get_mention_handles(chat, list(recipients)).values())
-        queued_count = enqueue_in_thread(chat, text, reason=reason, scopes=scopes, mentions=mentions, **related)
+        queued_count = enqueue_in_thread(
+            chat, text, deduplication_key=deduplication_key, scopes=scopes, mentions=mentions, **related
+        )
         for person_id, account in accounts.items():
             person = recipients[person_id]
             personal_text = direct_text(person) if direct_text else text
             queued_count += enqueue_in_thread(
                 chat,
                 REDACTED_TEXT if is_hidden_from(person, scopes) else personal_text,
-                reason=f"{reason}:{person_id}",
+                deduplication_key=f"{deduplication_key}:{person_id}",
                 scopes=scopes,
                 channel=account,
                 person_id=person_id,
@@ -216,10 +227,10 @@ def _describe_event(event: Event, subject: ApprovalRequest | Reservation | None)
         deduplication_key += str(details.person_id)
     elif details.escalated_after_minutes is not None:
         deduplication_key += str(details.escalated_after_minutes)
-    digest = sha256(deduplication_key.encode()).hexdigest()[:32]  # short enough for `Notification.reason`
+    digest = sha256(deduplication_key.encode()).hexdigest()[:32]  # short enough for `Notification.deduplication_key`
 
     values = {**event.details, "actor": event.actor_name, "title": subject.decision_title}
-    return EventMessage(summary=EVENT_KINDS[event.kind].render(values), reason=f"joint:{digest}")
+    return EventMessage(summary=EVENT_KINDS[event.kind].render(values), deduplication_key=f"joint:{digest}")
 
 
 def _get_event_subject(event: Event) -> ApprovalRequest | Reservation | None:
@@ -273,7 +284,9 @@ def _send_update_reminder(incident: Incident, now: datetime) -> int:
 
     people = [incident.commander] if incident.commander else []
     deduplication_key = f"{stage}:{incident.pk}:{due_at:%H%M%S}"
-    return post_and_mention(chat, people, f"{text}\n{link}", reason=deduplication_key, scopes=(), incident=incident)
+    return post_and_mention(
+        chat, people, f"{text}\n{link}", deduplication_key=deduplication_key, scopes=(), incident=incident
+    )
 
 
 def _describe_lead(incident: Incident) -> str:

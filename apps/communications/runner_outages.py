@@ -50,15 +50,22 @@ def _report_organisation(organisation_id: UUID) -> int:
     runners = claim_outages(organisation_id)
     if not runners:  # another worker reported them
         return 0
-    reason = f"runner-outage:{new_id()}"  # the deduplication key, which is unique to this report
+    deduplication_key = f"runner-outage:{new_id()}"  # unique to this report
     link = reverse("providers:runners")
     for chat, affected_runners in _group_by_chat(runners).items():
-        enqueue(chat, f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}", reason=reason, scopes=())
+        enqueue(
+            chat,
+            f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}",
+            deduplication_key=deduplication_key,
+            scopes=(),
+        )
     channels = RecipientChannels(list_administrators(organisation_id), subject=None, organisation_id=organisation_id)
     subject = fit_subject("Runner “{}” is unavailable", runners[0])
     if len(runners) > 1:
         subject = f"{len(runners)} runners are unavailable"
-    notify_people(channels, _build_text(runners), reason=reason, scopes=(), subject=subject, link_url=link)
+    notify_people(
+        channels, _build_text(runners), deduplication_key=deduplication_key, scopes=(), subject=subject, link_url=link
+    )
     return len(runners)
 
 

@@ -23,11 +23,11 @@ def send_test_notification(person: Person) -> str:
     It overrides quiet hours, because the person asked for it.
     """
     channels = RecipientChannels([person], subject=None, organisation_id=person.organisation_id)
-    reason = f"trial:{new_id()}"  # unique, so that a test is never deduplicated
+    deduplication_key = f"trial:{new_id()}"  # unique, so that a test is never deduplicated
     notify_people(
         channels,
         TEXT,
-        reason=reason,
+        deduplication_key=deduplication_key,
         scopes=(),
         subject=SUBJECT,
         link_url=with_base_path("/profile/notifications/"),
@@ -39,7 +39,7 @@ def send_test_notification(person: Person) -> str:
             enqueue(
                 chat,
                 f"{SUBJECT}. {TEXT}",
-                reason=reason,
+                deduplication_key=deduplication_key,
                 scopes=(),
                 channel=account,
                 person=person,

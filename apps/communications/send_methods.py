@@ -126,7 +126,7 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
 
     `get_thread` returns the provider's ID for the incident, to which a correction or an update is attached.
     """
-    if notification.reason.startswith(CORRECTION_PREFIX) and notification.incident:
+    if notification.deduplication_key.startswith(CORRECTION_PREFIX) and notification.incident:
         # A correction must become a note at the paging service. Any internal message with a status other than
         # "resolved" does, so the status below is only a placeholder.
         thread = get_thread(notification, notification.incident)

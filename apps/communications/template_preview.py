@@ -133,7 +133,7 @@ class TemplateRenderer:
             subscribed_to = "the incident, but not of the public status page"
         subject, text = build_update_email(update, settings.BASE_URL + page_path)
 
-        has_email_connection = bool(self.status_page.mail_id)
+        has_email_connection = bool(self.status_page.email_connection_id)
         if has_email_connection:
             delivery = Delivery.ENABLED
             note = f"Sent to subscribers of {subscribed_to}, with an unsubscribe link."

@@ -265,7 +265,7 @@ def _open_status_page(environments: Iterable[Environment], by: Person) -> None:
     organisation = by.organisation
     names = {environment.pk: environment.service.name for environment in environments}
     email_connection = Connection.objects.get(organisation=organisation, provider="resend")
-    public_page.configure(organisation, by=by, open=True, intro="", names=names, mail=email_connection)
+    public_page.configure(organisation, by=by, open=True, intro="", names=names, email_connection=email_connection)
 
 
 def _declare_incident(environment: Environment, people: Mapping[str, Person]) -> Incident:

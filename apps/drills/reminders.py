@@ -80,13 +80,13 @@ def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: 
 
     queued_count = 0
     if chat_connection := find_connection("chat", subject=None, organisation_id=organisation.pk):
-        queued_count += enqueue(chat_connection, text, reason=reason, scopes=())
+        queued_count += enqueue(chat_connection, text, deduplication_key=reason, scopes=())
     if not leader or not leader.email:
         return queued_count
     if email_connection := find_connection("mail", subject=None, organisation_id=organisation.pk):
         subject = fit_subject("Drill {}: {}", "overdue" if is_overdue else "due soon", upcoming.playbook.name)
         queued_count += enqueue(
-            email_connection, text, subject=subject, recipients=[leader.email], reason=reason, scopes=()
+            email_connection, text, subject=subject, recipients=[leader.email], deduplication_key=reason, scopes=()
         )
     return queued_count
 

@@ -147,7 +147,7 @@ def _send_once(lease: Lease[Notification], method: SendMethod, policy: DeliveryP
         idempotency_key=str(notification.pk),
         attempt_id=str(uuid4()),
         marker=str(notification.pk),  # lets a later attempt find the message
-        reason=notification.reason,
+        reason=notification.deduplication_key,
         deadline_seconds=TIMEOUT_SECONDS,
         permit=renew_lease,  # called just before sending, as the lookup may outlast the lease
         run_started_at=notification.created_at,
@@ -219,7 +219,7 @@ def _should_give_up(notification: Notification, outcome: Outcome, policy: Delive
     if outcome.kind is OutcomeKind.REJECTED and not outcome.retryable and not policy.is_fixable(notification, outcome):
         return True
     # Retry these for longer: replies wait for a thread's root, and a lost state change leaves a pager incident open.
-    is_awaited = notification.reason.startswith(THREAD_ROOT_PREFIX) or notification.trigger_id is not None
+    is_awaited = notification.deduplication_key.startswith(THREAD_ROOT_PREFIX) or notification.trigger_id is not None
     return notification.attempts >= (MAX_EXTENDED_ATTEMPTS if is_awaited else MAX_ATTEMPTS)
 
 

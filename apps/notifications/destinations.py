@@ -46,10 +46,10 @@ _EARLIER_UPDATES = (
     _SAME_THREAD.alias(destination=DESTINATION)
     .filter(update__isnull=False, created_at__lt=OuterRef("created_at"))
     .filter(Q(destination=OuterRef("destination")) | Q(recipients=[]))
-    .exclude(update=OuterRef("update"), subscribers__gt=0)
+    .exclude(update=OuterRef("update"), subscriber_count__gt=0)
 )
 # A thread's root message is delivered before its replies.
-_THREAD_ROOT = _SAME_THREAD.filter(channel=OuterRef("channel"), reason__startswith=THREAD_ROOT_PREFIX)
+_THREAD_ROOT = _SAME_THREAD.filter(channel=OuterRef("channel"), deduplication_key__startswith=THREAD_ROOT_PREFIX)
 _IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_THREAD_ROOT)
 
 
@@ -92,7 +92,7 @@ def list_candidates(due: QuerySet[Notification], in_flight: Collection[Candidate
     busy = {candidate.destination for candidate in in_flight}
     candidates = []
     rows = due.annotate(destination=DESTINATION, is_routine=IS_ROUTINE)
-    ordered = rows.order_by("is_routine", "subscribers", "attempts", "next_attempt_at", "created_at")
+    ordered = rows.order_by("is_routine", "subscriber_count", "attempts", "next_attempt_at", "created_at")
     for candidate in map(Candidate._make, ordered.values_list(*Candidate._fields)):
         is_free = candidate.destination not in busy
         if is_free and all(call_counts[group] < limit for group, limit in candidate.limits.items()):

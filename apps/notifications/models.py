@@ -3,7 +3,6 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
-from django.utils import timezone
 
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
@@ -40,17 +39,16 @@ class Device(OrganisationRow):
 class ChatAccount(OrganisationRow):
     """A person's chat account, confirmed on both sides. Its button presses are attributed to that person.
 
-    `signer` is the fingerprint of the chat's signing secret: a different secret counts as a different chat. `ticket`
-    identifies the single-use link token that created the row.
+    A chat is identified by its signing secret, so a different secret counts as a different chat.
     """
 
     person = TenantForeignKey("accounts.Person", related_name="chat_accounts", on_delete=models.CASCADE)
-    signer = models.CharField(max_length=64)
+    secret_fingerprint = models.CharField(max_length=64, db_column="signer")
     team = models.CharField(max_length=80)
     account = models.CharField(max_length=80)
     name = models.CharField(max_length=200)  # chat display name
     connection_name = models.CharField(max_length=120, db_column="place")  # connection name at the time of linking
-    ticket = models.CharField(max_length=64)
+    token_nonce = models.CharField(max_length=64, db_column="ticket")  # makes the link token single-use
     linked_at = models.DateTimeField(auto_now_add=True)
     expires_at = models.DateTimeField()
     ended_at = models.DateTimeField(null=True)
@@ -60,20 +58,15 @@ class ChatAccount(OrganisationRow):
         ordering = ["linked_at"]
         constraints = [
             models.UniqueConstraint(
-                fields=["organisation", "signer", "team", "account"],
+                fields=["organisation", "secret_fingerprint", "team", "account"],
                 condition=Q(ended_at=None),
                 name="one_active_link_per_chat_account",
             ),
-            models.UniqueConstraint(fields=["organisation", "ticket"], name="a_ticket_links_once"),
+            models.UniqueConstraint(fields=["organisation", "token_nonce"], name="a_ticket_links_once"),
         ]
 
     def __str__(self) -> str:
         return self.name
-
-    @property
-    def over(self) -> bool:
-        """Whether the account has been unlinked or has expired."""
-        return self.ended_at is not None or self.expires_at <= timezone.now()
 
 
 class PersonalChannel(models.TextChoices):
@@ -103,7 +96,7 @@ class Notification(OrganisationRow):
     )
     device = TenantForeignKey(Device, null=True, related_name="+")
     urgent = models.BooleanField(default=False, db_default=False, db_column="rings")  # ignores quiet hours
-    link_url = models.CharField(max_length=300, blank=True, db_default="", db_column="leads_to")  # link target
+    link_url = models.CharField(max_length=300, blank=True, db_default="", db_column="leads_to")
     shown_at = models.DateTimeField(null=True)  # on the device
     opened_at = models.DateTimeField(null=True)  # when the recipient clicked it
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="notifications")
@@ -119,12 +112,11 @@ class Notification(OrganisationRow):
     pager_state = models.CharField(max_length=12, blank=True, default="", db_default="")
     trigger = TenantForeignKey("self", null=True, related_name="+")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # in chat: sole viewers
-    # Number of subscriber recipients, whose email addresses are deleted once delivery is final. `leaving` holds each
-    # one's unsubscribe URL.
-    subscribers = models.PositiveSmallIntegerField(default=0)
-    unsubscribe_urls = ArrayField(models.CharField(max_length=300), default=list, db_column="leaving")
+    # Subscribers' email addresses are deleted once delivery is final, so their number is stored.
+    subscriber_count = models.PositiveSmallIntegerField(default=0, db_column="subscribers")
+    unsubscribe_urls = ArrayField(models.CharField(max_length=300), default=list, db_column="leaving")  # per recipient
     subject = models.CharField(max_length=200, blank=True)
-    reason = models.CharField(max_length=120)
+    deduplication_key = models.CharField(max_length=120, db_column="reason")
     channel = models.CharField(max_length=120, blank=True)
     text = models.TextField()
     # The environments or services that the text is about, besides the incident. Only a viewer of all of them may read
@@ -145,14 +137,15 @@ class Notification(OrganisationRow):
         db_table = "communications_notice"
         constraints = [
             models.UniqueConstraint(
-                fields=["organisation", "reason", "connection"], name="one_notification_per_reason_and_connection"
+                fields=["organisation", "deduplication_key", "connection"],
+                name="one_notification_per_reason_and_connection",
             ),
             models.CheckConstraint(
                 condition=Q(state__in=["waiting", "sending", "delivered", "given_up"]),
                 name="notification_state_is_valid",
             ),
             models.UniqueConstraint(
-                fields=["organisation", "reason", "person", "delivery_channel", "device"],
+                fields=["organisation", "deduplication_key", "person", "delivery_channel", "device"],
                 condition=Q(connection=None),
                 nulls_distinct=False,
                 name="one_notification_per_reason_person_and_channel",

@@ -1,4 +1,4 @@
-"""Transactional outbox: one row per deduplication key (`reason`) and connection, sent by `delivery`."""
+"""Transactional outbox: one row per deduplication key and connection, sent by `delivery`."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ from apps.core.parsing.text import INVISIBLE_CHARS
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 
-THREAD_ROOT_PREFIX = "incident:"  # `reason` prefix of a thread root
-CORRECTION_PREFIX = "corrected:"  # `reason` prefix of a pager note
+THREAD_ROOT_PREFIX = "incident:"  # deduplication key prefix of a thread root
+CORRECTION_PREFIX = "corrected:"  # deduplication key prefix of a pager note
+MAX_KEY_LENGTH = 120
 MAX_CHANNEL_LENGTH = 120
 MAX_SUBJECT_LENGTH = 79  # of a subject that the portal writes; users may write longer ones
 
@@ -63,7 +64,7 @@ class NotificationFields(RelatedObjects, total=False):
     id: UUID
     route: Model
     update: Model | None
-    subscribers: int
+    subscriber_count: int
     unsubscribe_urls: Sequence[str]
     recipients: Sequence[str]  # email addresses, a phone number, or the sole viewer of a chat message
     channel: str  # replaces the chat's default channel
@@ -83,20 +84,20 @@ def enqueue(
     connection: Connection,
     text: str,
     *,
-    reason: str,
+    deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str = "",
     **fields: Unpack[NotificationFields],
 ) -> int:
     """Queue a message and return the number queued: 1, or 0 for a duplicate.
 
-    `reason` is the deduplication key, unique per connection.
+    `deduplication_key` is unique per connection.
     `scopes` are what the text names or quotes. Pass none if it is only about its incident or the whole organisation.
     `subject` is collapsed to one line to prevent header injection.
     """
     _, created = Notification.objects.get_or_create(
         organisation_id=connection.organisation_id,
-        reason=reason,
+        deduplication_key=deduplication_key,
         connection=connection,
         defaults={
             "channel": str(connection.settings.get("channel") or "")[:MAX_CHANNEL_LENGTH],

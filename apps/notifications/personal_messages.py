@@ -75,7 +75,7 @@ def notify_people(
     channels: RecipientChannels,
     text: str | Callable[[Person], str],
     *,
-    reason: str,  # the deduplication key
+    deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str,
     link_url: str,
@@ -97,7 +97,7 @@ def notify_people(
             enqueue_for_person,
             person,
             body,
-            reason=reason,
+            deduplication_key=deduplication_key,
             scopes=scopes,
             subject=subject,
             link_url=link_url,

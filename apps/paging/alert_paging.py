@@ -111,7 +111,10 @@ def _list_dismissed_keys(incident: Incident, *, since: datetime) -> list[str]:
 
 def _is_announced(incident: Incident, key: str) -> bool:
     pages = Page.objects.filter(organisation=incident.organisation_id, deduplication_key=key)
-    return pages.exists() or Notification.objects.filter(organisation=incident.organisation_id, reason=key).exists()
+    return (
+        pages.exists()
+        or Notification.objects.filter(organisation=incident.organisation_id, deduplication_key=key).exists()
+    )
 
 
 def _announce(incident: Incident, request: PageRequest) -> int:
@@ -134,7 +137,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
         queued_count += enqueue_in_thread(
             chat,
             messages.format_body_with_link(page),
-            reason=key,
+            deduplication_key=key,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=incident,

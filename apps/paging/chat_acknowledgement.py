@@ -8,10 +8,10 @@ from django.core.exceptions import ValidationError
 
 from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.chat import accounts
-from apps.chat.buttons import ACKNOWLEDGE_PAGE, MAX_REASON_LENGTH
+from apps.chat.buttons import ACKNOWLEDGE_PAGE
 from apps.core.exceptions import ApplicationError
 from apps.notifications.formats import get_chat_provider
-from apps.notifications.outbox import enqueue
+from apps.notifications.outbox import MAX_KEY_LENGTH, enqueue
 from apps.paging import lifecycle, status
 from apps.paging.models import Page
 from apps.providers.models import Connection
@@ -27,8 +27,10 @@ def handle_webhook(
     if interaction is None or interaction.action != ACKNOWLEDGE_PAGE or not interaction.user:
         return
     reply = _acknowledge(connection, interaction)
-    key = f"pressed:{delivery}"[:MAX_REASON_LENGTH]
-    enqueue(connection, reply, reason=key, scopes=(), channel=interaction.channel, recipients=[interaction.user])
+    key = f"pressed:{delivery}"[:MAX_KEY_LENGTH]
+    enqueue(
+        connection, reply, deduplication_key=key, scopes=(), channel=interaction.channel, recipients=[interaction.user]
+    )
 
 
 def _acknowledge(connection: Connection, interaction: ChatInteraction) -> str:

@@ -30,7 +30,7 @@ def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
         is_queued = external_pagers.enqueue_trigger(
             pager,
             messages.format_body_with_link(page),
-            reason=page.deduplication_key,
+            deduplication_key=page.deduplication_key,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=page.incident,
@@ -109,7 +109,7 @@ def _list_new_recipients(page: Page, level: PageLevel) -> list[Person]:
 def _get_paged_ids(page: Page) -> set[UUID | None]:
     notifications = page.notifications.all()
     if page.repeat_count:
-        notifications = notifications.filter(reason__startswith=_get_deduplication_key(page))
+        notifications = notifications.filter(deduplication_key__startswith=_get_deduplication_key(page))
     return set(notifications.values_list("person", flat=True))
 
 
@@ -134,7 +134,7 @@ def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> N
     notify_people(
         channels,
         f"{messages.format_body(page)}\n{explanation}",
-        reason=deduplication_key,
+        deduplication_key=deduplication_key,
         scopes=[get_scope(page)],
         subject=messages.format_subject(page),
         link_url=page.incident.get_absolute_url(),
@@ -147,7 +147,7 @@ def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> N
             enqueue(
                 chat,
                 f"{messages.format_body_with_link(page)}\n{explanation}",
-                reason=f"{deduplication_key}:{person_id}",
+                deduplication_key=f"{deduplication_key}:{person_id}",
                 scopes=[get_scope(page)],
                 channel=account,
                 person_id=person_id,

@@ -38,7 +38,7 @@ def enqueue_trigger(
     pager: Connection,
     text: str,
     *,
-    reason: str,
+    deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str,
     **related: Unpack[RelatedObjects],
@@ -49,7 +49,7 @@ def enqueue_trigger(
     # Track the page's state only if it must be resolved at the pager later. A generic HTTP endpoint keeps no state.
     if isinstance(incident, Incident) and not incident.resolved_at and pager.provider in list_pager_slugs():
         fields["pager_state"] = PageState.TRIGGERED
-    return enqueue(pager, text, reason=reason, scopes=scopes, subject=subject, **fields)
+    return enqueue(pager, text, deduplication_key=deduplication_key, scopes=scopes, subject=subject, **fields)
 
 
 def is_obsolete(notification: Notification) -> bool:
@@ -95,7 +95,7 @@ def _queue_state_change(trigger: Notification) -> int:
         trigger.required_connection,
         f"{new_state.label}: {trigger.subject}",
         # During an upgrade, a worker on the previous version would send this as a new page if it lacked the prefix.
-        reason=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
+        deduplication_key=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
         scopes=(),
         scope_ids=trigger.scope_ids,
         incident=trigger.incident,

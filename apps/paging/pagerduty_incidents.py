@@ -87,7 +87,7 @@ def get_reference(incident: Incident, connection: Connection) -> str:
 def _get_delivered_pages(incident: Incident, connection: Connection) -> QuerySet[Notification]:
     """Return the notifications that paged responders, latest first, without status updates and corrections."""
     pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    return pages.exclude(reason__startswith=CORRECTION_PREFIX).order_by("-created_at")
+    return pages.exclude(deduplication_key__startswith=CORRECTION_PREFIX).order_by("-created_at")
 
 
 def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
@@ -112,7 +112,10 @@ def observe_trigger(trigger: Notification) -> Observation:
     """
     connection = trigger.required_connection
     attempt = AttemptContext(
-        idempotency_key=str(trigger.pk), attempt_id=str(uuid4()), marker=str(trigger.pk), reason=trigger.reason
+        idempotency_key=str(trigger.pk),
+        attempt_id=str(uuid4()),
+        marker=str(trigger.pk),
+        reason=trigger.deduplication_key,
     )
     call = ActionCall("trigger", {"summary": trigger.text[:MAX_SUMMARY_LENGTH]})
     return registry.get_provider(connection.provider).observe(load_config(connection), call, attempt)

@@ -55,10 +55,14 @@ def list_tasks(incident: Incident) -> list[Task]:
     items = list(queryset.select_related("owner").order_by("position"))
     if not items:
         return []
-    # Tracker issues are created by outbox notifications, whose deduplication key (`reason`) identifies the item.
+    # Tracker issues are created by outbox notifications, whose deduplication key identifies the item.
     issue_keys = [get_issue_key(item) for item in items]
-    notifications = Notification.objects.filter(organisation_id=incident.organisation_id, reason__in=issue_keys)
-    issues = {notification.reason: notification for notification in notifications.select_related("connection")}
+    notifications = Notification.objects.filter(
+        organisation_id=incident.organisation_id, deduplication_key__in=issue_keys
+    )
+    issues = {
+        notification.deduplication_key: notification for notification in notifications.select_related("connection")
+    }
     return [Task(item, issues.get(get_issue_key(item))) for item in items]
 
 
@@ -106,7 +110,12 @@ def queue_issue(item: Item, incident: Incident) -> None:
         lines.append(f"Due: {due_at:%d %B %Y}.")
     lines.append(f"{settings.BASE_URL}{incident.postmortem.get_absolute_url()}")
     enqueue(
-        tracker, "\n\n".join(lines), reason=get_issue_key(item), scopes=(), subject=item.text[:200], incident=incident
+        tracker,
+        "\n\n".join(lines),
+        deduplication_key=get_issue_key(item),
+        scopes=(),
+        subject=item.text[:200],
+        incident=incident,
     )
 
 
@@ -116,7 +125,7 @@ def find_tracker(incident: Incident) -> Connection | None:
 
 
 def get_issue_key(item: Item) -> str:
-    """Return the notice `reason` that links an item to its issue and deduplicates it."""
+    """Return the deduplication key of the notification that links an item to its issue."""
     return f"task:{item.pk}"
 
 

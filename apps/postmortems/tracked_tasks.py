@@ -111,15 +111,16 @@ def _iter_open_tasks(connection: Connection | None = None) -> Iterator[TrackedTa
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     items_by_key = {get_issue_key(item): item for item in load_rows(items)}
-    # An item is linked to its issue by the notification that created the issue. That has the item's key in `reason`,
-    # and the issue's URL in `external_url`.
-    notifications = Notification.objects.filter(reason__in=items_by_key, state="delivered").exclude(external_url="")
+    # The notification that created an item's issue has the item's key and the issue's URL.
+    notifications = Notification.objects.filter(deduplication_key__in=items_by_key, state="delivered").exclude(
+        external_url=""
+    )
     if connection:
         notifications = notifications.filter(connection=connection)
     else:
         notifications = notifications.exclude(connection=None)
     for notification in load_rows(notifications.select_related("connection").order_by("created_at")):
-        yield TrackedTask(items_by_key[notification.reason], notification)
+        yield TrackedTask(items_by_key[notification.deduplication_key], notification)
 
 
 def _get_tracking_provider(connection: Connection) -> SupportsIssueTracking | None:

@@ -33,8 +33,8 @@ def get_maintenance_warning(maintenance: Maintenance) -> str:
 @event_handler("unset removed status page connections", provider_events.REMOVED, eager=True)
 def unset_removed_connection(event: Event) -> None:
     """Turn off subscriber emails if their connection was removed."""
-    pages = StatusPage.objects.filter(organisation_id=event.organisation_id, mail__removed_at__isnull=False)
+    pages = StatusPage.objects.filter(organisation_id=event.organisation_id, email_connection__removed_at__isnull=False)
     if page := pages.select_for_update(of=("self",)).first():
-        page.mail = None
-        page.save(update_fields=["mail", "changed_at"])
+        page.email_connection = None
+        page.save(update_fields=["email_connection", "changed_at"])
         record_event(events.SUBSCRIBER_EMAILS_DISABLED, page, by=SYSTEM)

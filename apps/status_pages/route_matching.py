@@ -28,8 +28,7 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
         audience__in=list_receiving_audiences(audience),
         retired_at=None,
     )
-    # `only_visible` limits a route to incidents that customers can see.
-    applicable_routes = [route for route in routes if incident.externally_visible or not route.only_visible]
+    applicable_routes = [route for route in routes if incident.externally_visible or not route.customer_visible_only]
     return _drop_repeated(applicable_routes)
 
 

@@ -144,7 +144,7 @@ def disable_and_notify(endpoint: WebhookEndpoint, reason: DisabledReason) -> Non
     notify_people(
         RecipientChannels(administrators, subject=None, organisation_id=endpoint.organisation_id),
         f"{event.text} Its events are queued until an administrator enables it.",
-        reason=f"event:{event.pk}",
+        deduplication_key=f"event:{event.pk}",
         scopes=(),
         subject=fit_subject("Webhook endpoint “{}” was disabled", endpoint),
         link_url=endpoint.get_absolute_url(),

@@ -132,8 +132,8 @@ def _hanging_calls(pagers: list[Connection], server: socket.socket, key: str) ->
         connections.close_all()
 
     for pager in pagers:
-        enqueue(pager, "Down", reason=f"page:{key}", scopes=(), page_level="pager")
-        enqueue(pager, "Still down", reason=f"routine:{key}", scopes=())
+        enqueue(pager, "Down", deduplication_key=f"page:{key}", scopes=(), page_level="pager")
+        enqueue(pager, "Still down", deduplication_key=f"routine:{key}", scopes=())
     thread = threading.Thread(target=keep_hanging)
     thread.start()
     try:

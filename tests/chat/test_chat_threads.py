@@ -213,7 +213,7 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
     chatless = create_production_environment(environment.organisation, slug="trial")
 
     def get_deliveries(**scope):
-        """Request approval, remind and escalate. Return (connection name, reason) for each notification."""
+        """Request approval, remind and escalate. Return (connection name, key prefix) for each notification."""
         approval_request = questions.request_approval(
             organisation=environment.organisation,
             kind="test",
@@ -233,22 +233,22 @@ def test_request_without_incident_is_routed_by_environment(chat, environment, ia
         consume_events()
         reached = Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
         notifications = Notification.objects.filter(
-            Q(approval_request=approval_request) | Q(reason=f"event:{reached.pk}")
+            Q(approval_request=approval_request) | Q(deduplication_key=f"event:{reached.pk}")
         )
         return [
-            (notification.connection.name, notification.reason.partition(":")[0])
+            (notification.connection.name, notification.deduplication_key.partition(":")[0])
             for notification in notifications.order_by("created_at")
         ]
 
     destinations: list[list[str]] = []
-    reasons = ["asked", "asked-again", "event"]
-    assert get_deliveries(environment=api) == [("API", reason) for reason in reasons]
-    assert get_deliveries() == [(name, reason) for reason in reasons for name in ("Slack", "API")], (
+    prefixes = ["asked", "asked-again", "event"]
+    assert get_deliveries(environment=api) == [("API", prefix) for prefix in prefixes]
+    assert get_deliveries() == [(name, prefix) for prefix in prefixes for name in ("Slack", "API")], (
         "a request without an environment goes to every chat"
     )
     assert get_deliveries(environment=chatless) == [], "with several chats, an environment without one uses none"
     assert destinations == [["API #incidents"], ["Slack #incidents", "API #incidents"], []]
     EnvironmentConnection.objects.filter(connection=other_connection).delete()
-    assert get_deliveries(environment=chatless) == [("Slack", reason) for reason in reasons], (
+    assert get_deliveries(environment=chatless) == [("Slack", prefix) for prefix in prefixes], (
         "the organisation's only chat is the fallback"
     )

@@ -31,7 +31,7 @@ def run_workers():
 
 
 def post(chat, incident, text, **fields):
-    enqueue(chat, text, reason=text, scopes=(), incident=incident, **fields)
+    enqueue(chat, text, deduplication_key=text, scopes=(), incident=incident, **fields)
     deliver()
 
 

@@ -43,7 +43,7 @@ def test_channels_include_notification_rule(api, chat):
 
 
 def test_messages_show_delivery_status(api, incident, chat):
-    enqueue(chat, "Links fail.", reason="example", scopes=(), incident=incident)
+    enqueue(chat, "Links fail.", deduplication_key="example", scopes=(), incident=incident)
     messages = api.get(f"/incidents/{incident.pk}/messages").json()["items"]
     [message] = [message for message in messages if message["text"] == "Links fail."]
     assert message["connection"] == "Slack"
@@ -68,7 +68,7 @@ def test_status_page_exclusion_returns_reason(api, incident):
 
 def test_incident_subscription_is_listed_as_subscriber(api, incident, provider_simulators):
     mail = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="resend")
-    StatusPage.objects.create(organisation=incident.organisation, open=True, mail=mail)
+    StatusPage.objects.create(organisation=incident.organisation, open=True, email_connection=mail)
     assert api.get("/status-page").json()["mail"] == str(mail.pk)
     subscription = api.post(f"/incidents/{incident.pk}/subscription").json()
     [subscriber] = api.get("/subscribers").json()["items"]

@@ -115,7 +115,9 @@ def test_share_links_show_nothing_from_before_the_merge(client, incident, duplic
 def test_chat_card_and_commands_lead_to_the_survivor(slack, incident, duplicate, ian):
     consume_events()
     merging.merge(duplicate, incident, by=ian)
-    card, _ = live_messages.build_card(Notification.objects.get(reason=f"incident:{duplicate.pk}"), "incident")
+    card, _ = live_messages.build_card(
+        Notification.objects.get(deduplication_key=f"incident:{duplicate.pk}"), "incident"
+    )
     assert card.title == "INC-2: Merged into INC-1"
     assert incident.title in str(slack.run("status INC-2"))
 

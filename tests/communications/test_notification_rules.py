@@ -195,7 +195,7 @@ def test_chat_is_reminded_before_and_after_update_is_due(incident, ian):
         send_update_reminders()  # a second call must not send duplicates
         return reminders.order_by("-created_at").values_list("text", flat=True)
 
-    reminders = Notification.objects.filter(incident=incident).exclude(reason__startswith=THREAD_ROOT_PREFIX)
+    reminders = Notification.objects.filter(incident=incident).exclude(deduplication_key__startswith=THREAD_ROOT_PREFIX)
 
     assert list(list_reminders(due_in_minutes=10)) == []
     assert "is due at" in list_reminders(due_in_minutes=2)[0]

@@ -234,7 +234,7 @@ def test_escalated_p1_pages_once(chatless_incident: Any, ian: Any, mia: Any, pro
     consume_events()
     # Both escalation levels were reached: Mia is notified for each, but PagerDuty only once.
     assert Notification.objects.filter(connection=pager).count() == 1
-    assert Notification.objects.filter(person=mia, urgent=True, reason__startswith="event:").count() == 2
+    assert Notification.objects.filter(person=mia, urgent=True, deduplication_key__startswith="event:").count() == 2
 
     # A handler that runs after the decision wakes no one.
     Notification.objects.all().delete()

@@ -39,7 +39,7 @@ def test_alert_rule_warns_of_a_removed_connection(environment, admin, chat):
 
 
 def test_removal_turns_off_subscriber_emails(admin, chat):
-    StatusPage.objects.create(organisation=admin.organisation, mail=chat)
+    StatusPage.objects.create(organisation=admin.organisation, email_connection=chat)
     api = api_client_for(admin)
     with consuming_events():
         assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204

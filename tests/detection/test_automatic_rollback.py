@@ -68,7 +68,7 @@ def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watc
     incident = Incident.objects.get(detected=True)
     alert_paging.page_on_call()
     deliver_messages()
-    pages = Notification.objects.filter(incident=incident, reason__startswith="alarm:")
+    pages = Notification.objects.filter(incident=incident, deduplication_key__startswith="alarm:")
     assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
     # page_on_call() returns the number of notifications queued; a repeat queues none.
     assert alert_paging.page_on_call() == 0
@@ -105,7 +105,7 @@ def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -
     record_detection(calm_scenario.environment, title="Down", description="Alerts: no responses", severity="P0")
     # A P0 notifies both the chat and the pager, once.
     assert alert_paging.page_on_call() == 2
-    page = Notification.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
+    page = Notification.objects.get(deduplication_key__startswith="alarm:", connection__provider="pagerduty")
     assert page.text.startswith("P0 ")
     assert "no responses" in page.text
     assert alert_paging.page_on_call() == 0

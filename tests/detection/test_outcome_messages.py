@@ -72,7 +72,7 @@ def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(te
     assert set(inbox) == {("Dev", subject), ("Olly", subject), ("Rae", subject)}
     for sentence in ("v2.30.4 replaced v2.31.0.", "not yet known", "refuses everything except v2.30.4.", "To deploy"):
         assert sentence in inbox["Dev", subject]
-    assert not Notification.objects.filter(reason__startswith="ended:", urgent=True).exists()
+    assert not Notification.objects.filter(deduplication_key__startswith="ended:", urgent=True).exists()
 
     Person.objects.filter(pk=author.pk).update(active=False)
     result = effectiveness.Result(effectiveness.events.DID_NOT_HELP, "The same synthetic checks kept failing.")

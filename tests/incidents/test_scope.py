@@ -73,7 +73,7 @@ def list_impacts(response) -> list[tuple[str, str]]:
 def open_status_page(*environments, mail=None):
     names = {environment.pk: environment.service.slug.title() for environment in environments}
     admin = PersonFactory(organisation=environments[0].organisation, roles=["admin"])
-    return public_page.configure(admin.organisation, by=admin, open=True, intro="", names=names, mail=mail)
+    return public_page.configure(admin.organisation, by=admin, open=True, intro="", names=names, email_connection=mail)
 
 
 def test_api_declares_changes_and_removes_environments(environment, billing, ian, api_client_for, client) -> None:

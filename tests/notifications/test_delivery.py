@@ -30,8 +30,8 @@ def notification(incident):
     chat = find_connection("chat", incident, incident.organisation_id)
     enqueue_thread_root(chat, incident)
     deliver_messages()
-    enqueue(chat, "Hello <!channel>", reason="test", scopes=(), incident=incident)
-    return Notification.objects.get(reason="test")
+    enqueue(chat, "Hello <!channel>", deduplication_key="test", scopes=(), incident=incident)
+    return Notification.objects.get(deduplication_key="test")
 
 
 def list_posts(simulators, text="Hello"):
@@ -58,8 +58,10 @@ def test_notification_is_delivered_once_and_logged(notification, provider_simula
 
 
 def test_notices_are_deduplicated_by_reason(notification, incident):
-    assert enqueue(notification.connection, "Different text", reason="test", scopes=(), incident=incident) == 0
-    assert Notification.objects.filter(reason="test").count() == 1
+    assert (
+        enqueue(notification.connection, "Different text", deduplication_key="test", scopes=(), incident=incident) == 0
+    )
+    assert Notification.objects.filter(deduplication_key="test").count() == 1
 
 
 def test_lost_response_does_not_cause_duplicate_post(notification, provider_simulators):

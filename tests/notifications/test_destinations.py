@@ -21,11 +21,18 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
 
 
-def email(person, reason, **fields):
+def email(person, key, **fields):
     enqueue_for_person(
-        person, "Hello", reason=reason, scopes=(), subject=reason, link_url="/", channel=PersonalChannel.MAIL, **fields
+        person,
+        "Hello",
+        deduplication_key=key,
+        scopes=(),
+        subject=key,
+        link_url="/",
+        channel=PersonalChannel.MAIL,
+        **fields,
     )
-    return Notification.objects.get(reason=reason)
+    return Notification.objects.get(deduplication_key=key)
 
 
 @pytest.fixture
@@ -51,7 +58,7 @@ def test_full_mailbox_holds_back_only_its_own_backlog(ian, mia, full_mailbox):
 
     email(ian, "new")
     tasks.deliver_due()
-    assert Notification.objects.get(reason="new").attempts == 1
+    assert Notification.objects.get(deduplication_key="new").attempts == 1
 
 
 def test_page_is_neither_held_back_nor_behind_another_message(ian, full_mailbox):
@@ -59,10 +66,10 @@ def test_page_is_neither_held_back_nor_behind_another_message(ian, full_mailbox)
     (candidate,) = destinations.list_candidates(destinations.get_due_notifications(), [])
     assert destinations.claim(candidate)
     email(ian, "behind it")
-    for reason in ("first page", "second page"):
-        email(ian, reason, page_level="primary")
+    for key in ("first page", "second page"):
+        email(ian, key, page_level="primary")
     tasks.deliver_due()
-    attempts = dict(Notification.objects.values_list("reason", "attempts"))
+    attempts = dict(Notification.objects.values_list("deduplication_key", "attempts"))
     assert attempts == {"routine": 1, "behind it": 0, "first page": 1, "second page": 1}
 
 
@@ -102,10 +109,10 @@ def test_hung_destinations_hold_no_shared_connection(transactional_db, ian, prov
                 name=f"Pager {index}",
                 base_url=f"http://127.0.0.1:{server.getsockname()[1]}",
             )
-            enqueue(pager, "Down", reason="hung", scopes=(), page_level="pager")
+            enqueue(pager, "Down", deduplication_key="hung", scopes=(), page_level="pager")
         worker = start_thread(tasks.deliver_pages, name="worker")
         requests = [server.accept()[0] for _ in range(hung_count)]
-        enqueue(healthy, "Down", reason="healthy", scopes=(), page_level="pager")
+        enqueue(healthy, "Down", deduplication_key="healthy", scopes=(), page_level="pager")
         assert is_delivered.wait(30)
         assert Notification.objects.filter(state="sending").count() == hung_count
         Notification.objects.filter(state="sending").update(state="given_up")

@@ -50,7 +50,9 @@ def deliver_retries():
 
 def subscribe(environment, mail, admin, emails):
     organisation = environment.organisation
-    public_page.configure(organisation, by=admin, open=True, intro="", names={environment.pk: "The portal"}, mail=mail)
+    public_page.configure(
+        organisation, by=admin, open=True, intro="", names={environment.pk: "The portal"}, email_connection=mail
+    )
     for email in emails:
         subscriptions.confirm(subscriptions.request_subscription(organisation, email))
     Notification.objects.all().delete()

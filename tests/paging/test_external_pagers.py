@@ -51,7 +51,12 @@ def test_every_page_is_acknowledged_and_resolved(team, pagerduty, provider_simul
     page = team.page("Search is slow")
     team.page("Payments are down")
     enqueue_trigger(
-        pager, "Stopped", reason="stopped", scopes=(), subject="P1 The rollback stopped", incident=page.incident
+        pager,
+        "Stopped",
+        deduplication_key="stopped",
+        scopes=(),
+        subject="P1 The rollback stopped",
+        incident=page.incident,
     )
     skip_minutes(30)
     run_workers()
@@ -194,17 +199,20 @@ def test_resolution_outlasts_long_pagerduty_outage(team, pagerduty, provider_sim
 
 def test_migration_tracks_only_triggers_of_open_incidents(team, pagerduty, chat, provider_simulators):
     survivor, duplicate, resolved = IncidentFactory.create_batch(3, environment=team.environment)
-    for reason, incident in {"open": survivor, "merged": duplicate, "resolved": resolved, "test": None}.items():
-        enqueue(pagerduty, "Down", reason=reason, scopes=(), subject=f"P1 {reason}", incident=incident)
-    enqueue(pagerduty, "Renamed", reason="corrected:1", scopes=(), incident=survivor)
-    enqueue(chat, "Down", reason="chat", scopes=(), incident=survivor)
+    for key, incident in {"open": survivor, "merged": duplicate, "resolved": resolved, "test": None}.items():
+        enqueue(pagerduty, "Down", deduplication_key=key, scopes=(), subject=f"P1 {key}", incident=incident)
+    enqueue(pagerduty, "Renamed", deduplication_key="corrected:1", scopes=(), incident=survivor)
+    enqueue(chat, "Down", deduplication_key="chat", scopes=(), incident=survivor)
     merge(duplicate, survivor, by=team.primary)
     incidents.resolve(resolved, by=team.primary)
     run_workers()
 
     with connection.cursor() as cursor:
         cursor.execute(import_module("apps.communications.migrations.0014_pages").TRACK_OPEN_TRIGGERS)
-    assert set(Notification.objects.exclude(pager_state="").values_list("reason", flat=True)) == {"open", "merged"}
+    assert set(Notification.objects.exclude(pager_state="").values_list("deduplication_key", flat=True)) == {
+        "open",
+        "merged",
+    }
     incidents.resolve(survivor, by=team.primary)
     run_workers()
     assert list_pagerduty_states(provider_simulators) == ["resolved", "resolved", "triggered", "triggered"]

@@ -51,7 +51,7 @@ def test_api_links_external_incident(incident, ian, pager, api_client_for):
 
 def test_notes_go_to_incident_opened_by_portal_alert(incident, ian, pager, provider_simulators):
     provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
-    enqueue(pager, "P1 Portal: it is down", reason="alarm:1", scopes=(), incident=incident)
+    enqueue(pager, "P1 Portal: it is down", deduplication_key="alarm:1", scopes=(), incident=incident)
     deliver()
     provider_simulators.advance(60)  # PagerDuty accepts the event immediately but opens its incident later
     post_update(incident, by=ian, audience="internal", text="Some pages fail to load")

@@ -25,7 +25,13 @@ from tests.incidents.factories import IncidentFactory
 
 def queue_routine_email(person):
     enqueue_for_person(
-        person, "Reminder", reason="due", scopes=(), subject="Reminder", link_url="/", channel=PersonalChannel.MAIL
+        person,
+        "Reminder",
+        deduplication_key="due",
+        scopes=(),
+        subject="Reminder",
+        link_url="/",
+        channel=PersonalChannel.MAIL,
     )
 
 

@@ -56,7 +56,7 @@ def poll(scenario, monkeypatch):
 
 
 def count_new_notices() -> int:
-    notices = Notification.objects.filter(reason__startswith="deployment-blocked:")
+    notices = Notification.objects.filter(deduplication_key__startswith="deployment-blocked:")
     earlier_count = notices.count()
     consume_events()
     return notices.count() - earlier_count

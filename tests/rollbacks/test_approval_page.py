@@ -73,7 +73,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.approval_request_id))
     assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
     reminders = Notification.objects.filter(
-        reason=f"asked-again:{event.pk}", text__contains="Waiting for Founder to approve or reject by"
+        deduplication_key=f"asked-again:{event.pk}", text__contains="Waiting for Founder to approve or reject by"
     )
     assert reminders.filter(person=None).count() == 1, "one channel message, in addition to the direct messages"
     page = browser.get(path).content.decode()

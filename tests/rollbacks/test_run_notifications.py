@@ -33,9 +33,9 @@ steps:
 """
 
 
-def list_chat_messages(reason_prefix: str) -> list[str]:
-    """Return the chat channel messages whose reason has this prefix, excluding direct messages."""
-    notices = Notification.objects.filter(reason__startswith=reason_prefix, connection__provider="slack")
+def list_chat_messages(key_prefix: str) -> list[str]:
+    """Return the chat channel messages whose deduplication key has this prefix, excluding direct messages."""
+    notices = Notification.objects.filter(deduplication_key__startswith=key_prefix, connection__provider="slack")
     return list(notices.order_by("created_at").values_list("text", flat=True))
 
 
@@ -115,7 +115,7 @@ def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -
     assert rollback.state == "failed"
     consume_events()
     assert list_chat_messages("started:") == [], "it had ended by then"
-    mail = Notification.objects.get(connection=resend, reason__startswith="ended:", person=scenario.rae)
+    mail = Notification.objects.get(connection=resend, deduplication_key__startswith="ended:", person=scenario.rae)
     assert mail.subject == "portal production: rollback RB-1 failed"
     assert "Last seen live: v2.30.4" in mail.text
     assert "Changed, not undone: Put the previous version back" in mail.text
@@ -128,7 +128,7 @@ def test_run_that_switches_no_release_and_posts_in_chat_still_emails_its_outcome
     assert scenario.run(rollback).state == "succeeded"
     consume_events()
     assert list_chat_messages("ended:") == []
-    emails = Notification.objects.filter(reason__startswith="ended:")
+    emails = Notification.objects.filter(deduplication_key__startswith="ended:")
     assert sorted(emails.values_list("person__name", flat=True)) == ["Ava", "Cleo", "Rae"]
     assert emails[0].subject == "portal production: RB-1 completed. Took the service offline"
     for sentence in ("Last seen live: v2.31.0", "Whether it helped is unknown", "No rollback blocks new releases"):
@@ -140,7 +140,7 @@ def test_outcome_is_sent_only_for_a_cancelled_run_that_was_approved(scenario: Sc
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.run(lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out"))
     consume_events()
-    email = Notification.objects.get(reason__startswith="ended:", person=scenario.rae)
+    email = Notification.objects.get(deduplication_key__startswith="ended:", person=scenario.rae)
     assert email.subject == "portal production: rollback RB-2 cancelled"
     assert "The fix is out" in email.text
 

@@ -52,7 +52,7 @@ def wait_out_grace_period() -> None:
 
 
 def list_recipients() -> list[str]:
-    notifications = Notification.objects.filter(reason__startswith="runner-outage:")
+    notifications = Notification.objects.filter(deduplication_key__startswith="runner-outage:")
     return sorted("chat" if item.person is None else item.person.email for item in notifications)
 
 

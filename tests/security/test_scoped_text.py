@@ -103,7 +103,9 @@ def test_message_is_redacted_for_a_recipient_without_access(scenario: Scenario, 
     channels = RecipientChannels([nell, scenario.ava], subject=None, organisation_id=nell.organisation_id)
     channels.has_email_backend = True
     scopes = [get_scope(scenario.environment)]
-    notify_people(channels, "takeover", reason="test", scopes=scopes, subject="takeover", link_url="/takeover/")
+    notify_people(
+        channels, "takeover", deduplication_key="test", scopes=scopes, subject="takeover", link_url="/takeover/"
+    )
     redacted = Notification.objects.get(person=nell)
     assert redacted.text.startswith(REDACTED_TEXT)
     assert "takeover" not in redacted.text + redacted.subject + redacted.link_url
@@ -120,11 +122,11 @@ def test_upgrade_derives_scopes_and_hides_unknown_ones(scenario: Scenario, shop:
     }
     chat = scenario.environment.connections.get(role="chat").connection
     for text, fields in related.items():
-        enqueue(chat, text, reason=text, scopes=(), incident=run.incident, **fields)
+        enqueue(chat, text, deduplication_key=text, scopes=(), incident=run.incident, **fields)
     Notification.objects.update(scope_ids=None)
     with database.cursor() as cursor:
         cursor.execute(import_module("apps.communications.migrations.0019_notification_scope").DERIVE_SCOPES)
 
-    notifications = Notification.objects.filter(reason__in=related).values_list("text", flat=True)
+    notifications = Notification.objects.filter(deduplication_key__in=related).values_list("text", flat=True)
     assert list(filter_visible_to(notifications, nell)) == ["own"]
     assert filter_visible_to(notifications, scenario.ava).count() == 3

@@ -404,12 +404,12 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
     account = ChatAccount.objects.create(
         organisation=tenant.organisation,
         person=actor,
-        signer="s",
+        secret_fingerprint="s",
         team="T",
         account="U",
         name="responder",
         connection_name="Chat",
-        ticket="t",
+        token_nonce="t",
         expires_at=timezone.now() + timedelta(days=1),
     )
     device = Device.objects.create(
@@ -425,7 +425,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         person=actor,
         delivery_channel="phone",
         device=device,
-        reason="test",
+        deduplication_key="test",
         text="Look",
         scope_ids=[],
         link_url=incident.get_absolute_url(),

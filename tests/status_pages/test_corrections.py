@@ -61,7 +61,7 @@ def test_correction_reaches_original_destinations(incident, ian, slack, provider
     provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
     pager = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="pagerduty")
     create_route(incident.organisation, by=amy, name="Team", audience="internal", connection=slack.connection)
-    enqueue(pager, "P1 Portal: it is down", reason="alarm:1", scopes=(), incident=incident)
+    enqueue(pager, "P1 Portal: it is down", deduplication_key="alarm:1", scopes=(), incident=incident)
     update = post_update(incident, by=ian, audience="internal", text=ORIGINAL_TEXT)
     deliver()
     assert ORIGINAL_TEXT in str(slack.list_messages())

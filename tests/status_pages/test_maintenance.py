@@ -43,7 +43,7 @@ def portal(environment, provider_simulators):
         organisation=environment.organisation, simulators=provider_simulators, provider="resend", name="Mail"
     )
     names = {environment.pk: "The portal"}
-    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, mail=mail)
+    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, email_connection=mail)
     return Component.objects.get()
 
 
@@ -114,7 +114,14 @@ def test_maintenance_follows_its_remaining_components(client, portal, ian, provi
 
     archiving.archive_environment(europe, by=admin)
     assert list_announced() == ["The portal"]
-    public_page.configure(organisation, by=admin, open=True, intro="", names={}, mail=StatusPage.objects.get().mail)
+    public_page.configure(
+        organisation,
+        by=admin,
+        open=True,
+        intro="",
+        names={},
+        email_connection=StatusPage.objects.get().email_connection,
+    )
     assert list_announced() == []
     archiving.restore_environment(europe, by=admin)
     assert list_announced() == ["Europe"]

@@ -193,7 +193,7 @@ def test_rule_that_stops_matching_learns_nothing_new(add_rule, environment, bill
     client = Client.objects.create(organisation=ian.organisation, name="Acme")
     mark_affected(incident, by=ian, clients=[client])
     scope.add_environments(incident, [billing], by=ian)
-    rule = add_rule(client=client, only_visible=True, service=billing.service)
+    rule = add_rule(client=client, customer_visible_only=True, service=billing.service)
     publish(incident, ian)
     if loss == "client":
         mark_affected(incident, by=ian, clients=[])
@@ -355,8 +355,10 @@ def test_stopped_run_reaches_each_chat_and_address_once(add_rule, incident, chat
 
 
 def test_migration_backfills_the_previous_versions_recipients(maintenance, incident, ada, ian):
-    Notification.objects.filter(route__isnull=False).update(reason=f"maintenance:{maintenance.pk}:1")
-    Notification.objects.filter(reason__startswith="subscribers:").update(reason=f"subscribers:{maintenance.pk}:1")
+    Notification.objects.filter(route__isnull=False).update(deduplication_key=f"maintenance:{maintenance.pk}:1")
+    Notification.objects.filter(deduplication_key__startswith="subscribers:").update(
+        deduplication_key=f"subscribers:{maintenance.pk}:1"
+    )
     publish(incident, ian)
     NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
     records = NotifiedRecipient.objects.values_list("incident", "maintenance", "subscription", "route", "status")
@@ -376,7 +378,9 @@ def test_revising_maintenance_on_a_closed_page_withdraws_nothing(maintenance, ia
 def test_unlisted_component_keeps_its_incident(maintenance, incident, api_environment, billing, ian, amy, mail, inbox):
     scope.add_environments(incident, [billing], by=ian)
     publish(incident, ian)
-    public_page.configure(amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, mail=mail)
+    public_page.configure(
+        amy.organisation, by=amy, open=True, intro="", names={api_environment.pk: "API"}, email_connection=mail
+    )
     scope_changes.remove_environment(incident, billing, by=ian)
     assert inbox()[2:] == ["No longer listed as affecting you"]  # the maintenance
     lifecycle.resolve(incident, by=ian)

@@ -102,7 +102,7 @@ def test_subscriber_gets_selected_components_and_resolution_of_notified_incident
         open=False,
         intro="",
         names={environment.pk: "The portal"},
-        mail=public_page.get_open_page("motion").mail,
+        email_connection=public_page.get_open_page("motion").email_connection,
     )
     lifecycle.resolve(incident, by=ian)
     deliver()
@@ -288,7 +288,7 @@ def test_removing_a_component_does_not_subscribe_its_followers_to_others(
     api = Component.objects.get(environment=api_environment)
     subscription = subscriptions.confirm(subscriptions.request_subscription(organisation, ADA), [api.pk])
     names = {incident.environment_id: "The portal"}
-    public_page.configure(organisation, by=amy, open=True, intro="", names=names, mail=mail)
+    public_page.configure(organisation, by=amy, open=True, intro="", names=names, email_connection=mail)
     assert email_subscribers(post_update(incident, by=ian, audience="public", text="Links fail.")) == 0
     # The subscriber can opt in to the remaining components.
     path = reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
@@ -305,7 +305,7 @@ def test_stale_forms_do_not_subscribe_to_all_components(
     subscription = subscriptions.request_subscription(organisation, ADA, component_ids=[api.pk])
     remaining = [environment, create_production_environment(organisation, slug="search")][:remaining_count]
     names = {environment.pk: environment.service.slug for environment in remaining}
-    public_page.configure(organisation, by=amy, open=True, intro="", names=names, mail=mail)
+    public_page.configure(organisation, by=amy, open=True, intro="", names=names, email_connection=mail)
 
     path = reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
     confirmation = client.post(f"{path}/confirmation", {"parts": api.pk})

@@ -57,7 +57,8 @@ def list_notification_rules(
 def create_notification_rule(request: Request, body: NewNotificationRule) -> Status[NotificationRuleResponse]:
     """Takes effect from the next update."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    fields = body.model_dump(exclude={"connection", "service", "client"})
+    fields = body.model_dump(exclude={"connection", "service", "client", "only_visible"})
+    fields["customer_visible_only"] = body.only_visible
     connections = Connection.objects.active_in(request.organisation)
     connection = rest_api.resolve_reference(connections, request, "connection", pk=body.connection)
     service = None

@@ -38,6 +38,7 @@ class NotificationRuleResponse(ResponseSchema):
             route,
             audience=Visibility(route.audience),
             connection=route.connection_id,
+            only_visible=route.customer_visible_only,
             service=route.service.slug if route.service else None,
             client=route.client.name if route.client else None,
             warning=get_route_warning(route),

@@ -66,8 +66,8 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     if approval_request.state != ApprovalState.OPEN:
         return 0
     # Requests that are approved together share a `joint_id`, and so one deduplication key and one announcement.
-    reason = f"asked:{approval_request.joint_id or approval_request.pk}"
-    if approval_request.joint_id and _was_sent(approval_request, reason):
+    deduplication_key = f"asked:{approval_request.joint_id or approval_request.pk}"
+    if approval_request.joint_id and _was_sent(approval_request, deduplication_key):
         return 0
 
     incident = approval_request.incident
@@ -93,7 +93,12 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
             visibility = get_channel_visibility(chat, incident)
         text = f"{message.render(visibility, is_in_thread=True)}\n{get_request_url(approval_request)}"
         queued_count += enqueue_in_thread(
-            chat, text, live_kind=LiveMessageKind.QUESTION, reason=reason, scopes=scopes, **related
+            chat,
+            text,
+            live_kind=LiveMessageKind.QUESTION,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            **related,
         )
     urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
     return queued_count + notify_people(
@@ -103,15 +108,15 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
         requests_by_person=requests_by_approver,
-        reason=reason,
+        deduplication_key=deduplication_key,
         scopes=scopes,
         **related,
     )
 
 
-def _was_sent(approval_request: ApprovalRequest, reason: str) -> bool:
-    has_reason = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
-    return list_notifications(approval_request).filter(has_reason).exists()
+def _was_sent(approval_request: ApprovalRequest, deduplication_key: str) -> bool:
+    has_key = Q(deduplication_key=deduplication_key) | Q(deduplication_key__startswith=f"{deduplication_key}:")
+    return list_notifications(approval_request).filter(has_key).exists()
 
 
 def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Sequence[Person]) -> set[UUID]:
@@ -145,10 +150,10 @@ def remind_approvers(event: Event) -> int:
         return 0
     requests = list_decided_together(approval_request)
     incident = approval_request.incident
-    # Requests that are approved together each record an event. Those close in time share one deduplication key
-    # (`reason`), so a later event reaches only the approvers that the earlier ones did not.
+    # Requests that are approved together each record an event. Those close in time share one deduplication key,
+    # so a later event reaches only the approvers that the earlier ones did not.
     first_event_id = approval_messages.get_reminder_round(requests, event)
-    reason = f"asked-again:{first_event_id}"
+    deduplication_key = f"asked-again:{first_event_id}"
 
     deadline = approval_messages.format_deadline(requests)
     approvers, missing_roles = _select_reminded(approval_request, requests, event)
@@ -162,7 +167,13 @@ def remind_approvers(event: Event) -> int:
     queued_count = 0
     for chat in _list_request_chats(requests):
         queued_count += post_and_mention(
-            chat, approvers, text, direct_text=lambda person: text, reason=reason, scopes=scopes, **related
+            chat,
+            approvers,
+            text,
+            direct_text=lambda person: text,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            **related,
         )
     urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
     return queued_count + notify_people(
@@ -173,7 +184,7 @@ def remind_approvers(event: Event) -> int:
         urgent_ids=urgent_ids,
         phone_alert_ids=urgent_ids,
         requests_by_person=approvers,
-        reason=reason,
+        deduplication_key=deduplication_key,
         scopes=scopes,
         **related,
     )

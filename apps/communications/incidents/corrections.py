@@ -56,14 +56,17 @@ def notify_pagers_of_change(event: Event) -> int:
 
     Return the number of notifications queued.
     """
-    # An alert's deduplication key (`reason`) starts with "alarm:". Alerts go to both chats and paging services.
+    # An alert's deduplication key starts with "alarm:". Alerts go to both chats and paging services.
     delivered_alerts = Notification.objects.filter(
-        incident=event.incident_id, reason__startswith="alarm:", state="delivered", connection__isnull=False
+        incident=event.incident_id, deduplication_key__startswith="alarm:", state="delivered", connection__isnull=False
     )
     # Skip closed pages, such as those of the previous team after the incident was moved to another environment.
     delivered_alerts = delivered_alerts.filter(page__resolved_at=None)
     connections = {notification.required_connection for notification in delivered_alerts.select_related("connection")}
     pagers = [connection for connection in connections if not get_chat_provider(connection)]
 
-    reason = f"{CORRECTION_PREFIX}{event.pk}"
-    return sum(enqueue(pager, event.text, reason=reason, scopes=(), incident=event.incident) for pager in pagers)
+    deduplication_key = f"{CORRECTION_PREFIX}{event.pk}"
+    return sum(
+        enqueue(pager, event.text, deduplication_key=deduplication_key, scopes=(), incident=event.incident)
+        for pager in pagers
+    )

@@ -216,7 +216,7 @@ def _filter_notifiable_now(incident: Incident, recipients: list[PastRecipient]) 
     needs_approval = _needs_approval(incident)
     undelivered = Notification.objects.filter(build_incident_filter(incident.pk), state__in=["waiting", "sending"])
     busy_route_ids = set(undelivered.values_list("route", flat=True))
-    has_undelivered_emails = undelivered.filter(subscribers__gt=0).exists()  # `subscribers` is a recipient count
+    has_undelivered_emails = undelivered.filter(subscriber_count__gt=0).exists()
 
     def can_notify(recipient: Recipient) -> bool:
         if isinstance(recipient, Subscription):

@@ -26,7 +26,7 @@ from apps.incidents.models import Client
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider
 from apps.notifications.models import Notification
-from apps.notifications.outbox import NotificationFields
+from apps.notifications.outbox import MAX_KEY_LENGTH, NotificationFields
 from apps.notifications.scoped_channels import find_connection
 from apps.notifications.time_format import format_local_time
 from apps.providers import registry
@@ -48,7 +48,6 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
 
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
-MAX_REASON_LENGTH = 120
 
 
 @event_handler("route status updates", events.UPDATE_POSTED, eager=True)
@@ -181,11 +180,16 @@ def _queue_message(route: Route, update: Update, message: MessageText, mentions:
     queued_count = 0
     for incident in list_target_incidents(update, route.connection):  # may include merged duplicates
         fields["incident"] = incident
-        # `reason` is the deduplication key, so a copy for a merged duplicate needs its own.
+        # A copy for a merged duplicate needs its own key.
         suffix = "" if incident == update.incident else f":{incident.number}"
-        reason = f"update:{update.pk}:{route.pk}{suffix}"
+        deduplication_key = f"update:{update.pk}:{route.pk}{suffix}"
         queued_count += enqueue_in_thread(
-            route.connection, message.body, reason=reason, scopes=(), subject=message.subject, **fields
+            route.connection,
+            message.body,
+            deduplication_key=deduplication_key,
+            scopes=(),
+            subject=message.subject,
+            **fields,
         )
     return queued_count
 
@@ -205,7 +209,7 @@ def _queue_for_channel(update: Update) -> int:
     fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
     if not is_default_channel:
         fields["channel"] = update.channel
-    return enqueue_in_thread(chat, update.text, reason=f"update:{update.pk}:channel", scopes=(), **fields)
+    return enqueue_in_thread(chat, update.text, deduplication_key=f"update:{update.pk}:channel", scopes=(), **fields)
 
 
 def _resolve_status_page_entries(update: Update) -> int:
@@ -219,7 +223,7 @@ def _resolve_status_page_entries(update: Update) -> int:
             queued_count += enqueue_in_thread(
                 connection,
                 update.text,
-                reason=f"update:{update.pk}:{entry.reference}"[:MAX_REASON_LENGTH],  # the deduplication key
+                deduplication_key=f"update:{update.pk}:{entry.reference}"[:MAX_KEY_LENGTH],
                 scopes=(),
                 incident=update.incident,
                 update=update,
@@ -248,14 +252,13 @@ def create_route(
     connection: Connection,
     recipients: Sequence[str] = (),
     timing: str = RouteTiming.AT_ONCE,
-    only_visible: bool = False,
+    customer_visible_only: bool = False,
     service: Service | None = None,
     client: Client | None = None,
 ) -> Route:
     """Create a notification rule (route), which sends an audience's incident updates through a connection.
 
-    `only_visible` limits it to incidents that customers can see. Raises ForbiddenError, InvalidInputError, or
-    ApplicationError if the name is in use.
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if the name is in use.
     """
     may(by, ADMINISTER).raise_if_denied()
     if audience not in Visibility.values:
@@ -280,7 +283,7 @@ def create_route(
                 timing=timing,
                 connection=connection,
                 recipients=emails,
-                only_visible=only_visible,
+                customer_visible_only=customer_visible_only,
                 service=service,
                 client=client,
             )

@@ -65,7 +65,9 @@ def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
         gets_further_updates = is_affected or has_eligible_route(incident, chat)  # a route is a notification rule
         text = _build_text(incident, change, chat, chat_environment_ids, is_following=gets_further_updates)
         scopes = [Scope(environment=environment_id) for environment_id in chat_environment_ids & changed_ids]
-        was_queued = enqueue_in_thread(chat, text, reason=f"event:{change[0].pk}", scopes=scopes, incident=incident)
+        was_queued = enqueue_in_thread(
+            chat, text, deduplication_key=f"event:{change[0].pk}", scopes=scopes, incident=incident
+        )
         if not was_queued:
             continue
         queued_count += 1

@@ -34,13 +34,13 @@ def announce_blocked_deployment(event: Event) -> None:
     active_people = filter_authorised([person for person in people if person.active], environment)
     audience = add_fallback_recipients(active_people, environment)
 
-    reason = f"deployment-blocked:{pin.pk}"  # the deduplication key
+    deduplication_key = f"deployment-blocked:{pin.pk}"
     subject = fit_subject("A deployment to {} is blocked by the last rollback", environment)
     body = f"A deployment to {environment} is blocked by the last rollback.\n{environment.hold_reason}"
     path = f"{reverse('releases:service', args=[environment.service.slug])}#{environment.name}"
     scopes = [get_scope(environment)]
-    notify_people(audience, body, reason=reason, scopes=scopes, subject=subject, link_url=path)
+    notify_people(audience, body, deduplication_key=deduplication_key, scopes=scopes, subject=subject, link_url=path)
     for link in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
         if is_internal_chat(link.connection):
             text = f"{body}\n{settings.BASE_URL}{path}"
-            post_and_mention(link.connection, audience.people, text, reason=reason, scopes=scopes)
+            post_and_mention(link.connection, audience.people, text, deduplication_key=deduplication_key, scopes=scopes)

@@ -26,7 +26,7 @@ from apps.people.on_call import list_on_call
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
-NOTICE_PREFIX = "verification-failed:"  # `reason` prefix, followed by the failure's `event_id`
+NOTICE_PREFIX = "verification-failed:"  # deduplication key prefix, followed by the failure's `event_id`
 
 
 @event_handler("announce failed verifications", VERIFICATION_FAILED, VERIFICATION_INCONCLUSIVE)
@@ -47,7 +47,7 @@ def notify_of_failure(event: Event) -> None:
     recipients = filter_authorised([*on_call, *list_authors(deployment)], environment)
     audience = add_fallback_recipients(recipients, environment)  # the people, and how to reach each of them
 
-    reason = f"{NOTICE_PREFIX}{failure.event_id}"  # the deduplication key
+    deduplication_key = f"{NOTICE_PREFIX}{failure.event_id}"
     details = failure.summary
     if deployment.env_changes:
         details += f" Changed variables: {format_variables(deployment.changed_variables)}."
@@ -58,14 +58,14 @@ def notify_of_failure(event: Event) -> None:
     for chat in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
         text = body if is_internal_chat(chat.connection) else f"{failure.title}."
         text += f"\n{settings.BASE_URL}{failure.path}"
-        post_and_mention(chat.connection, audience.people, text, reason=reason, scopes=scopes)
+        post_and_mention(chat.connection, audience.people, text, deduplication_key=deduplication_key, scopes=scopes)
 
     problem = "is unhealthy and a dependency is failing" if failure.had_failing_dependency else "failed verification"
     paged_ids = {on_call[0].pk} if on_call and is_live and environment.is_production else set()
     notify_people(
         audience,
         body,
-        reason=reason,
+        deduplication_key=deduplication_key,
         scopes=scopes,
         subject=fit_subject(f"{{}}: {{}} {problem}", environment, deployment.version),
         link_url=failure.path,
@@ -79,7 +79,7 @@ def build_notice_filter(deployment: Deployment) -> Q:
     regressions = ReleaseObservation.objects.filter(live_period__deployment=deployment, had_failing_dependency=True)
     failures = filter_events(deployment, VERIFICATION_FAILED)
     failure_ids = [*failures.values_list("pk", flat=True), *regressions.values_list("pk", flat=True)]
-    return Q(*(Q(reason__startswith=f"{NOTICE_PREFIX}{pk}") for pk in failure_ids), _connector=Q.OR)
+    return Q(*(Q(deduplication_key__startswith=f"{NOTICE_PREFIX}{pk}") for pk in failure_ids), _connector=Q.OR)
 
 
 def add_fallback_recipients(recipients: list[Person], environment: Environment) -> RecipientChannels:

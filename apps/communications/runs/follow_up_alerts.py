@@ -27,18 +27,28 @@ WARNING_BY_STATE = {
 def warn_of_ineffective_rollback(event: Event) -> None:
     """Notify the recipients of the outcome, unless the outcome message has the result or is still to come."""
     run = Rollback.objects.get(pk=event.subject_id)
-    outcomes = run.incident.notifications.filter(reason__startswith=f"{OUTCOME_PREFIX}{run.group_or_self.pk}")
+    outcomes = run.incident.notifications.filter(
+        deduplication_key__startswith=f"{OUTCOME_PREFIX}{run.group_or_self.pk}"
+    )
     if not run.group_or_self.finished_at or outcomes.filter(created_at__gt=event.recorded_at).exists():
         return
     advice = f"Check the other environments of {run.group.reference} too." if run.group else "Look for another cause."
     text = "\n".join([event.text, advice, *describe_deploy_block(run)])
     subject = fit_subject("{}: rollback {} did not help", run.environment, run.reference)
-    reason = f"did-not-help:{run.group_or_self.pk}"
-    send_outcome([run], lambda visibility: text, subject=subject, reason=reason, link_url=run.get_absolute_url())
+    deduplication_key = f"did-not-help:{run.group_or_self.pk}"
+    send_outcome(
+        [run],
+        lambda visibility: text,
+        subject=subject,
+        deduplication_key=deduplication_key,
+        link_url=run.get_absolute_url(),
+    )
     for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
         if is_internal_chat(chat) and not run.is_unattended_drill:
             message = f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}"
-            enqueue_in_thread(chat, message, reason=reason, scopes=[get_scope(run)], incident=run.incident)
+            enqueue_in_thread(
+                chat, message, deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+            )
 
 
 @event_handler("warn of failed follow-up checks", events.STAGE_FAILED, events.STAGE_UNKNOWN)
@@ -50,10 +60,17 @@ def warn_of_follow_up_checks(event: Event) -> None:
     if stage is None or run.environment.archived_at:
         return
     text = f"{run.service.slug} {WARNING_BY_STATE[state]} after {run.reference}.\n{stage.message}".strip()
-    reason = f"not-well:{run.group_or_self.pk}:{state}"  # one warning of each kind, however many runs a group has
+    # One warning of each kind, however many runs a group has.
+    deduplication_key = f"not-well:{run.group_or_self.pk}:{state}"
     if state == StageState.FAILED and not run.is_unattended_drill:
         subject = fit_subject("{}: follow-up checks failed after {}", run.environment, run.reference)
-        send_outcome([run], lambda visibility: text, subject=subject, reason=reason, link_url=run.get_absolute_url())
+        send_outcome(
+            [run],
+            lambda visibility: text,
+            subject=subject,
+            deduplication_key=deduplication_key,
+            link_url=run.get_absolute_url(),
+        )
 
     if chat := find_connection(CHAT_ROLE, run.incident, run.organisation_id):
         lines = [text, settings.BASE_URL + run.get_absolute_url()]
@@ -61,5 +78,7 @@ def warn_of_follow_up_checks(event: Event) -> None:
             group_url = settings.BASE_URL + run.group.get_absolute_url()
             lines.append(f"Check the other environments of {run.group.reference} too: {group_url}")
         else:
-            reason = f"not-well:{stage.pk}"
-        enqueue_in_thread(chat, "\n".join(lines), reason=reason, scopes=[get_scope(run)], incident=run.incident)
+            deduplication_key = f"not-well:{stage.pk}"
+        enqueue_in_thread(
+            chat, "\n".join(lines), deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+        )

@@ -65,16 +65,20 @@ def announce_end(event: Event) -> None:
             lines += details[member]
         return "\n".join(lines)
 
-    reason = f"{OUTCOME_PREFIX}{group.pk}"
+    deduplication_key = f"{OUTCOME_PREFIX}{group.pk}"
     subject = fit_subject("{}: {}", label, group.title)
-    send_outcome(status.members, render, subject=subject, reason=reason, link_url=group.get_absolute_url())
-    _post(status, render, reason, list_failure_recipients(group))
+    send_outcome(
+        status.members, render, subject=subject, deduplication_key=deduplication_key, link_url=group.get_absolute_url()
+    )
+    _post(status, render, deduplication_key, list_failure_recipients(group))
 
 
-def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str, people: Iterable[Person] = ()) -> None:
+def _post(
+    status: GroupStatus, render: Callable[[Visibility], str], deduplication_key: str, people: Iterable[Person] = ()
+) -> None:
     """Post about a coordinated rollback in the chats of its incident and its environments, and message `people`.
 
-    `render` builds the text for what a reader may see, and `reason` is the deduplication key.
+    `render` builds the text for what a reader may see.
     """
     incident = status.group.incident
     url = settings.BASE_URL + status.group.get_absolute_url()
@@ -87,5 +91,11 @@ def _post(status: GroupStatus, render: Callable[[Visibility], str], reason: str,
         visibility = group_progress.get_channel_visibility(chat, incident)
         text = f"{render(visibility)}\n{url}"
         post_and_mention(
-            chat, people, text, direct_text=render_direct_message, reason=reason, scopes=scopes, incident=incident
+            chat,
+            people,
+            text,
+            direct_text=render_direct_message,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            incident=incident,
         )

@@ -26,7 +26,7 @@ from apps.timeline.audit_log import get_events_about
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
-OUTCOME_PREFIX = "ended:"  # `reason` prefix of a rollback's outcome
+OUTCOME_PREFIX = "ended:"  # deduplication key prefix of a rollback's outcome
 RESULT_KINDS = (
     run_events.SUCCEEDED,
     run_events.FAILED,
@@ -37,14 +37,27 @@ RESULT_KINDS = (
 
 
 def send_outcome(
-    runs: Sequence[Rollback], render: Callable[[Visibility], str], *, subject: str, reason: str, link_url: str
+    runs: Sequence[Rollback],
+    render: Callable[[Visibility], str],
+    *,
+    subject: str,
+    deduplication_key: str,
+    link_url: str,
 ) -> None:
     """Notify the runs' requester, the commander, and everyone who was told of the incident or the failed release."""
     incident = runs[0].incident.merged_into or runs[0].incident
     notifications = _get_problem_notifications(incident, [run.previous for run in runs])
     involved = Q(pk__in=notifications.values("person")) | Q(pk__in=[runs[0].requester_id, incident.commander_id])
     scopes = [get_scope(run) for run in runs]
-    _send(Person.objects.filter(involved), incident, scopes, render, subject=subject, reason=reason, link_url=link_url)
+    _send(
+        Person.objects.filter(involved),
+        incident,
+        scopes,
+        render,
+        subject=subject,
+        deduplication_key=deduplication_key,
+        link_url=link_url,
+    )
 
 
 @event_handler("announce incident outcomes", RESOLVED, ALARM_REVIEWED)
@@ -61,7 +74,7 @@ def announce_incident_outcome(event: Event) -> None:
         return
     notifications = _get_problem_notifications(incident, [])
     is_fixed = _has_rollback_worked(incident)
-    outcomes = notifications.filter(reason__startswith=OUTCOME_PREFIX) if is_fixed else notifications.none()
+    outcomes = notifications.filter(deduplication_key__startswith=OUTCOME_PREFIX) if is_fixed else notifications.none()
     reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
     if reopenings:
         outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
@@ -76,7 +89,7 @@ def announce_incident_outcome(event: Event) -> None:
         lambda visibility: text,
         subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
         # Resolving a false positive sends nothing more, unless someone was paged again since.
-        reason=f"incident-outcome:{incident.pk}:{len(reopenings)}:{incident.pages.count()}:{is_dismissed}",
+        deduplication_key=f"incident-outcome:{incident.pk}:{len(reopenings)}:{incident.pages.count()}:{is_dismissed}",
         link_url=incident.get_absolute_url(),
     )
 
@@ -104,7 +117,7 @@ def _send(
     render: Callable[[Visibility], str],
     *,
     subject: str,
-    reason: str,
+    deduplication_key: str,
     link_url: str,
 ) -> None:
     """Queue an email, a push notification and a direct message for each active person who may see one of `scopes`."""
@@ -118,7 +131,7 @@ def _send(
         lambda person: texts[person.pk],
         subject=subject,
         link_url=link_url,
-        reason=reason,
+        deduplication_key=deduplication_key,
         scopes=scopes,
         incident=incident,
     )
@@ -127,7 +140,7 @@ def _send(
             enqueue(
                 chat,
                 f"{texts[person_id]}\n{settings.BASE_URL}{link_url}",
-                reason=f"{reason}:{person_id}",
+                deduplication_key=f"{deduplication_key}:{person_id}",
                 scopes=scopes,
                 channel=account,
                 person_id=person_id,

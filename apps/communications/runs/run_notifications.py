@@ -41,18 +41,26 @@ def announce_end(event: Event) -> None:
     run = _find_run(event)
     if run is None or not run.approved_at or not run.finished_at:
         return
-    reason = f"{OUTCOME_PREFIX}{run.pk}"
+    deduplication_key = f"{OUTCOME_PREFIX}{run.pk}"
     text = format_ended_message(run)
     link_url = run.get_absolute_url()
-    send_outcome([run], lambda visibility: text, subject=format_ended_subject(run), reason=reason, link_url=link_url)
+    send_outcome(
+        [run],
+        lambda visibility: text,
+        subject=format_ended_subject(run),
+        deduplication_key=deduplication_key,
+        link_url=link_url,
+    )
     never_started = run.state == RollbackState.CANCELLED and not run.steps.exclude(started_at=None).exists()
     if not never_started and not _has_playbook_announced_success(run):
-        _post(run, f"{text}\n{settings.BASE_URL}{link_url}", reason, list_failure_recipients(run))
+        _post(run, f"{text}\n{settings.BASE_URL}{link_url}", deduplication_key, list_failure_recipients(run))
 
 
-def _post(run: Rollback, text: str, reason: str, people: Sequence[Person] = ()) -> None:
+def _post(run: Rollback, text: str, deduplication_key: str, people: Sequence[Person] = ()) -> None:
     for chat in list_run_connections("chat", run.incident, run.environment_id):
-        post_and_mention(chat, people, text, reason=reason, scopes=[get_scope(run)], incident=run.incident)
+        post_and_mention(
+            chat, people, text, deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+        )
 
 
 def list_failure_recipients(run: Rollback | RollbackGroup) -> list[Person]:

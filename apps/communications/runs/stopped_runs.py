@@ -257,7 +257,7 @@ def _queue_notifications(
             chat,
             recipients,
             text,
-            reason=round_key,
+            deduplication_key=round_key,
             scopes=scopes,
             direct_text=lambda person: messages_by_person[person].text,
             incident=incident,
@@ -269,7 +269,7 @@ def _queue_notifications(
     notify_people(
         channels,
         lambda person: messages_by_person[person].body,
-        reason=round_key,
+        deduplication_key=round_key,
         scopes=scopes,
         subject=message.subject,
         link_url=message.link_path,
@@ -286,7 +286,9 @@ def _queue_notifications(
         channel_names.append(pager.name)
         if is_first:  # a pager sends its own reminders
             text = render(group_progress.get_channel_visibility(pager, incident)).text
-            enqueue_trigger(pager, text, reason=round_key, scopes=scopes, subject=message.subject, incident=incident)
+            enqueue_trigger(
+                pager, text, deduplication_key=round_key, scopes=scopes, subject=message.subject, incident=incident
+            )
     return channel_names
 
 
@@ -316,9 +318,14 @@ def _queue_for_routes(
         else:
             continue  # the rule reaches no new address or chat
         fields: NotificationFields = {"incident": incident, "route": route, "recipients": new_emails}
-        reason = f"{round_key}:{route.pk}"
+        deduplication_key = f"{round_key}:{route.pk}"
         enqueue_in_thread(
-            route.connection, message.text, reason=reason, scopes=scopes, subject=message.subject, **fields
+            route.connection,
+            message.text,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            subject=message.subject,
+            **fields,
         )
         route_names.append(route.name)
     return route_names
@@ -383,7 +390,7 @@ def _report_if_undelivered(stoppage: Stoppage, last_event: Event, round_key: str
     if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:  # already reported
         return 0
     notifications = list(
-        Notification.objects.filter(organisation_id=last_event.organisation_id, reason__startswith=round_key)
+        Notification.objects.filter(organisation_id=last_event.organisation_id, deduplication_key__startswith=round_key)
     )
     if not notifications or not all(_has_failed(notification) for notification in notifications):
         return 0

@@ -36,7 +36,7 @@ class RouteForm(forms.Form):
         label="Recipients", required=False, help_text="Email connections only. Enter one email address per line."
     )
     timing = forms.ChoiceField(label="Timing", choices=RouteTiming.choices)
-    only_visible = forms.BooleanField(label="Customer-visible incidents only", required=False)
+    customer_visible_only = forms.BooleanField(label="Customer-visible incidents only", required=False)
     service = PickerField(label="Service", required=False, empty="All services")
     client = forms.ModelChoiceField(
         label="Affected client", queryset=Client.objects.none(), required=False, empty_label="Any client"

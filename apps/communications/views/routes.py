@@ -26,7 +26,7 @@ from apps.providers.models import Connection
 from apps.status_pages.models import Route, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
-from apps.status_pages.subscribers import REASON_PREFIX, count_emails_by_state
+from apps.status_pages.subscribers import SUBSCRIBER_KEY_PREFIX, count_emails_by_state
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -126,7 +126,9 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
-    notifications = Notification.objects.filter(incident_filter).exclude(reason__startswith=REASON_PREFIX)
+    notifications = Notification.objects.filter(incident_filter).exclude(
+        deduplication_key__startswith=SUBSCRIBER_KEY_PREFIX
+    )
     notifications = filter_by_visibility(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"

@@ -39,10 +39,12 @@ def _notify(schedule: DrillSchedule, template: str, explanation: str, *, link: s
     chat_links = EnvironmentConnection.objects.filter(environment=schedule.environment, role="chat")
     for chat_link in chat_links.select_related("connection"):
         post_and_mention(
-            chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", reason=key, scopes=scopes
+            chat_link.connection, recipients, f"{text}\n{settings.BASE_URL}{link}", deduplication_key=key, scopes=scopes
         )
     channels = RecipientChannels(recipients, schedule.environment, schedule.organisation_id)
-    notify_people(channels, text, reason=key, scopes=scopes, subject=fit_subject(template, *names), link_url=link)
+    notify_people(
+        channels, text, deduplication_key=key, scopes=scopes, subject=fit_subject(template, *names), link_url=link
+    )
 
 
 def _list_recipients(schedule: DrillSchedule) -> list[Person]:

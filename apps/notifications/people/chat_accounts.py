@@ -37,9 +37,9 @@ def get_secret_fingerprint(connection: Connection) -> str:
 def get_active_accounts(connection: Connection) -> QuerySet[ChatAccount]:
     """Return the valid account links of this chat, which is identified by its signing secret's fingerprint."""
     chat_accounts = ChatAccount.objects.filter(
-        organisation_id=connection.organisation_id, signer=get_secret_fingerprint(connection)
+        organisation_id=connection.organisation_id, secret_fingerprint=get_secret_fingerprint(connection)
     )
-    return chat_accounts.exclude(signer="").filter(ended_at=None, expires_at__gt=database_now())
+    return chat_accounts.exclude(secret_fingerprint="").filter(ended_at=None, expires_at__gt=database_now())
 
 
 def get_linked_accounts(connection: Connection, people: Iterable[UUID]) -> dict[UUID, str]:

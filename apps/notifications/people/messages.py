@@ -44,7 +44,7 @@ def enqueue_for_person(
     person: Person,
     text: str,
     *,
-    reason: str,
+    deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str,
     link_url: str,
@@ -55,7 +55,7 @@ def enqueue_for_person(
     number: str = "",
     **related: Unpack[RelatedObjects],
 ) -> int:
-    """Queue a notification for a person. Return 1, or 0 if one with this `reason` (a deduplication key) exists.
+    """Queue a notification for a person. Return 1, or 0 if one with this `deduplication_key` exists.
 
     With a `connection`, that provider delivers it: to the phone `number` if given, otherwise by email. Without one,
     the portal itself emails it or pushes it to `device`. The message is redacted if its `scopes` are hidden from them.
@@ -80,15 +80,17 @@ def enqueue_for_person(
 
     if connection is not None:
         notification_fields["recipients"] = [number or person.email]
-        dedupe_key = f"{reason}:{person.pk}"
+        personal_key = f"{deduplication_key}:{person.pk}"
         if number:  # an SMS and a call share one connection
-            dedupe_key += f":{channel}"
-        return enqueue(connection, text, reason=dedupe_key, scopes=scopes, subject=subject, **notification_fields)
+            personal_key += f":{channel}"
+        return enqueue(
+            connection, text, deduplication_key=personal_key, scopes=scopes, subject=subject, **notification_fields
+        )
 
     with transaction.atomic():
         _, created = Notification.objects.get_or_create(
             organisation_id=person.organisation_id,
-            reason=reason,
+            deduplication_key=deduplication_key,
             person=person,
             delivery_channel=channel,
             device=device,

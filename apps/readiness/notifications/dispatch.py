@@ -98,7 +98,7 @@ class OrganisationDispatcher:
         self.notified_causes.filter(state=ReadinessState.READY, notified_at__lt=self.now - FLAPPING_WINDOW).delete()
         changed = [problem for problem in self.problems if problem.needs_notification or not _is_open(problem)]
         causes = {problem.cause for problem in changed}
-        self._send(causes, changed, reason=f"readiness:{new_id()}", is_summary=False)
+        self._send(causes, changed, deduplication_key=f"readiness:{new_id()}", is_summary=False)
         handled = self.problem_rows.filter(pk__in=[problem.pk for problem in changed])
         handled.update(needs_notification=False, summary_due_at=Coalesce("summary_due_at", self.next_summary_at))
         handled.filter(pk__in=[problem.pk for problem in changed if not _is_open(problem)]).delete()
@@ -109,20 +109,22 @@ class OrganisationDispatcher:
         queues = (waiting_problems, waiting_resolutions)
         if not any(queue.filter(summary_due_at__lte=self.now).exists() for queue in queues):
             return
-        reason = f"readiness-summary:{self.now.date()}"
+        deduplication_key = f"readiness-summary:{self.now.date()}"
         # After an outage, yesterday's summary may have been sent today.
         notifications = Notification.objects.filter(organisation=self.audience.organisation_id)
-        if not notifications.filter(reason__startswith=reason).exists():
+        if not notifications.filter(deduplication_key__startswith=deduplication_key).exists():
             # A problem that the last check did not find keeps waiting, until it is confirmed as over or returns.
             present = waiting_problems.exclude(state=ReadinessState.READY)
             causes = {*present.values_list("cause", flat=True), *waiting_resolutions.values_list("cause", flat=True)}
-            self._send(causes, list(present), reason=reason, is_summary=True)
+            self._send(causes, list(present), deduplication_key=deduplication_key, is_summary=True)
             present.update(summary_due_at=None)
             waiting_resolutions.update(summary_due_at=None)
         for queue in queues:
             queue.update(summary_due_at=self.next_summary_at)
 
-    def _send(self, causes: Iterable[str], changed: Sequence[Problem], *, reason: str, is_summary: bool) -> None:
+    def _send(
+        self, causes: Iterable[str], changed: Sequence[Problem], *, deduplication_key: str, is_summary: bool
+    ) -> None:
         """Record what is new about the causes, and send each recipient one message."""
         changes: dict[Recipient, list[Change]] = defaultdict(list)
         for cause in sorted(causes):
@@ -136,7 +138,7 @@ class OrganisationDispatcher:
                 if past_recipient and (change := _build_resolution(notified, past_recipient, self.audience)):
                     changes[past_recipient].append(change)
         for recipient, recipient_changes in changes.items():
-            _enqueue(recipient, recipient_changes, reason=reason, is_summary=is_summary)
+            _enqueue(recipient, recipient_changes, deduplication_key=deduplication_key, is_summary=is_summary)
 
     def _record_failure(
         self, recipient: Recipient, problems: Sequence[Problem], changed: Sequence[Problem], *, is_summary: bool
@@ -216,12 +218,24 @@ def _build_resolution(notified: NotifiedCause, recipient: Recipient, audience: A
     )
 
 
-def _enqueue(recipient: Recipient, changes: Sequence[Change], *, reason: str, is_summary: bool) -> None:
+def _enqueue(recipient: Recipient, changes: Sequence[Change], *, deduplication_key: str, is_summary: bool) -> None:
     """Queue a message about the changes for a connection's channel or for a person."""
     message = build_message(changes, is_summary=is_summary)
     scopes = [get_scope(environment) for change in changes for environment in change.environments]
     if isinstance(recipient, Connection):
-        enqueue(recipient, f"{message.body}\n{settings.BASE_URL}{message.path}", reason=reason, scopes=scopes)
+        enqueue(
+            recipient,
+            f"{message.body}\n{settings.BASE_URL}{message.path}",
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+        )
         return
     channels = RecipientChannels([recipient], subject=None, organisation_id=recipient.organisation_id)
-    notify_people(channels, message.body, reason=reason, scopes=scopes, subject=message.subject, link_url=message.path)
+    notify_people(
+        channels,
+        message.body,
+        deduplication_key=deduplication_key,
+        scopes=scopes,
+        subject=message.subject,
+        link_url=message.path,
+    )

@@ -64,7 +64,7 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
         open=body.open,
         intro=body.introduction,
         names=component_names,
-        mail=email_connection,
+        email_connection=email_connection,
     )
     return StatusPageResponse.from_model(request.organisation)
 

@@ -137,12 +137,11 @@ class ShareLinkResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, link: Link) -> Self:
-        is_expired_or_revoked = link.over
         return cls.from_row(
             link,
             incident=link.incident_id,
             audience=Visibility(link.audience),
-            url=None if is_expired_or_revoked else shared_links.get_url(link),
+            url=None if link.inactive_reason else shared_links.get_url(link),
         )
 
 
@@ -168,7 +167,7 @@ class StatusPageResponse(ResponseSchema):
             open=page.open,
             introduction=page.intro,
             components={str(environment_id): name for environment_id, name in component_names.items()},
-            email_connection=page.mail_id,
+            email_connection=page.email_connection_id,
             logo_url=settings.BASE_URL + logo_path if logo_path else None,
             url=settings.BASE_URL + reverse("status_pages:public", args=[organisation.slug]),
         )
@@ -196,7 +195,7 @@ class MaintenanceResponse(ResponseSchema):
         page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
         return cls.from_row(
             maintenance,
-            state=maintenance.stage(timezone.now()),
+            state=maintenance.get_state(timezone.now()),
             components=[affected.component.name for affected in maintenance.components.all()],
             window=maintenance.window_id,
             warning=get_maintenance_warning(maintenance),

@@ -41,9 +41,9 @@ def get_calendar(
     latest_first = [maintenance for maintenance in maintenances if include_withdrawn or maintenance.components.all()]
     earliest_first = list(reversed(latest_first))
     return MaintenanceCalendar(
-        in_progress=[maintenance for maintenance in earliest_first if maintenance.stage(now) == "under_way"],
-        upcoming=[maintenance for maintenance in earliest_first if maintenance.stage(now) == "ahead"],
-        past=[maintenance for maintenance in latest_first if maintenance.stage(now) in ("over", "cancelled")],
+        in_progress=[maintenance for maintenance in earliest_first if maintenance.get_state(now) == "under_way"],
+        upcoming=[maintenance for maintenance in earliest_first if maintenance.get_state(now) == "ahead"],
+        past=[maintenance for maintenance in latest_first if maintenance.get_state(now) in ("over", "cancelled")],
     )
 
 

@@ -143,7 +143,7 @@ def _require_permission(by: Principal, components: Collection[Component]) -> Non
 
 
 def _require_not_ended(maintenance: Maintenance) -> None:
-    state = maintenance.stage(timezone.now())
+    state = maintenance.get_state(timezone.now())
     if state in ("cancelled", "over"):
         state_text = "was cancelled" if state == "cancelled" else "has ended"
         raise ApplicationError(

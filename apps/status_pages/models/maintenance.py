@@ -41,7 +41,7 @@ class Maintenance(OrganisationRow):
     def __str__(self) -> str:
         return self.title
 
-    def stage(self, now: datetime) -> str:
+    def get_state(self, now: datetime) -> str:
         """Return the state at `now`: cancelled, ahead, under_way or over."""
         if self.cancelled_at:
             return "cancelled"

@@ -10,7 +10,7 @@ class StatusPage(OrganisationRow):
 
     open = models.BooleanField(default=False)
     intro = models.TextField(blank=True, db_column="words")
-    mail = TenantForeignKey("providers.Connection", null=True, related_name="+")  # sends subscriber emails
+    email_connection = TenantForeignKey("providers.Connection", null=True, related_name="+", db_column="mail_id")
     changed_at = models.DateTimeField(auto_now=True)
 
     class Meta:

@@ -133,7 +133,7 @@ class Link(OrganisationRow):
         ]
 
     @property
-    def over(self) -> str:
+    def inactive_reason(self) -> str:
         """Why the link is no longer valid ("revoked" or "expired"), or an empty string while it is valid."""
         if self.revoked_at:
             return "revoked"
@@ -156,7 +156,7 @@ class Route(OrganisationRow):
     connection = TenantForeignKey("providers.Connection", related_name="+")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # for email
     timing = models.CharField(max_length=12, choices=RouteTiming, default=RouteTiming.AT_ONCE, db_column="moment")
-    only_visible = models.BooleanField(default=False)  # customer-visible incidents only
+    customer_visible_only = models.BooleanField(default=False, db_column="only_visible")
     service = TenantForeignKey("deployments.Service", null=True, related_name="+")
     client = TenantForeignKey("incidents.Client", null=True, related_name="+")  # only incidents affecting it
     retired_at = models.DateTimeField(null=True)

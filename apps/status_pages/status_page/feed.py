@@ -74,5 +74,5 @@ def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:
             text=text,
             published_at=maintenance.created_at,
             changed_at=maintenance.changed_at,
-            is_current=maintenance.stage(page.now) in ("ahead", "under_way"),
+            is_current=maintenance.get_state(page.now) in ("ahead", "under_way"),
         )

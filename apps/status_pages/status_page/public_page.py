@@ -200,7 +200,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
         maintenance=maintenance,
         now=now,
         has_older_incidents=len(past) > MAX_PAST_INCIDENTS,
-        can_subscribe=page.mail_id is not None,
+        can_subscribe=page.email_connection_id is not None,
     )
 
 
@@ -304,12 +304,12 @@ def configure(
     open: bool,
     intro: str,
     names: dict[UUID, str],
-    mail: Connection | None = None,
+    email_connection: Connection | None = None,
 ) -> StatusPage:
     """Set whether the status page is public (`open`), its introduction, its components and its email connection.
 
-    `names` maps the ID of each environment to show as a component to its public name. Without `mail`, subscriptions are
-    disabled. Raises ForbiddenError or InvalidInputError.
+    `names` maps the ID of each environment to show as a component to its public name. Without an email connection,
+    subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
     intro = clean_multiline_text(
@@ -320,7 +320,7 @@ def configure(
     was_open = page.open
     page.open = open
     page.intro = intro
-    page.mail = mail
+    page.email_connection = email_connection
     page.save()
     _replace_components(organisation, names, by)
 

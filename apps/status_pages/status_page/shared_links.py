@@ -127,8 +127,8 @@ def resolve_token(token: str) -> Link:
     link = Link.objects.select_related("organisation", "incident").filter(pk=pk).first() if pk else None
     if link is None:
         raise _build_invalid_link_error(status_labels.LINK_INVALID.format(source="message"))
-    if link.over:  # "expired" or "revoked"; empty while the link is valid
-        reason_text = status_labels.EXPIRED if link.over == "expired" else status_labels.REVOKED
+    if link.inactive_reason:
+        reason_text = status_labels.EXPIRED if link.inactive_reason == "expired" else status_labels.REVOKED
         raise _build_invalid_link_error(status_labels.LINK_INACTIVE.format(ended=reason_text))
     return link
 

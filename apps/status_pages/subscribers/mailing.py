@@ -43,7 +43,7 @@ from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import get_cause
 from rollback_portal.sdk.shared.emails import normalise_email, normalise_emails
 
-REASON_PREFIX = "subscribers:"  # starts the `reason` of subscriber notices
+SUBSCRIBER_KEY_PREFIX = "subscribers:"  # deduplication key prefix of subscriber emails
 BATCH_SIZE = 100  # recipients per notice
 BAD_RECIPIENT_STATUSES = (None, 400, 422)  # one bad address fails the batch, locally or at the provider
 FINAL_RECIPIENT_STATUSES = ("taken", "gone", "rejected")  # accepted, nonexistent or rejected, so never retried
@@ -133,14 +133,14 @@ def enqueue_batches(
         queued_count += enqueue(  # returns 1, or 0 for a duplicate
             connection,
             text,
-            reason=f"{REASON_PREFIX}{key}:{batch[0].pk}",  # the deduplication key
+            deduplication_key=f"{SUBSCRIBER_KEY_PREFIX}{key}:{batch[0].pk}",
             scopes=(),
             incident=update.incident if update else incident,
             update=update,
             subject=subject,
             recipients=[subscription.email for subscription in batch],
             unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
-            subscribers=len(batch),
+            subscriber_count=len(batch),
         )
     return queued_count
 
@@ -213,8 +213,7 @@ def can_still_view(subscription: Subscription, incident: Incident) -> bool:
 def _get_status_url(update: Update, subscription: Subscription) -> str:
     """Return the status page URL for this subscriber, or an empty string if their share link is no longer valid."""
     if subscription.link:
-        invalid_reason = subscription.link.over  # "revoked", "expired" or ""
-        return "" if invalid_reason else shared_links.get_url(subscription.link)
+        return "" if subscription.link.inactive_reason else shared_links.get_url(subscription.link)
     if subscription.person:  # subscribed from a user account
         return settings.BASE_URL + update.incident.status_url
     slug = update.incident.organisation.slug
@@ -258,7 +257,7 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
     """Clean up a batch of subscriber emails after its last attempt. Return whether to log it as a failure."""
     should_log = False
     may_have_bad_address = outcome.kind is OutcomeKind.REJECTED and outcome.status in BAD_RECIPIENT_STATUSES
-    has_several_recipients = notification.subscribers > 1  # `subscribers` is the batch's size
+    has_several_recipients = notification.subscriber_count > 1
     if may_have_bad_address and has_several_recipients and not is_sender_rejection(notification, outcome):
         _split_batch(notification)  # retry each half, to isolate the bad address
     elif outcome.kind is not OutcomeKind.SUCCEEDED:
@@ -273,7 +272,9 @@ def _is_first_failed_batch(notification: Notification) -> bool:
     """Return True if the batch belongs to a status update that has no other failed batch."""
     if not notification.update_id:
         return False
-    failed_batches = Notification.objects.filter(update=notification.update_id, subscribers__gt=0, state="given_up")
+    failed_batches = Notification.objects.filter(
+        update=notification.update_id, subscriber_count__gt=0, state="given_up"
+    )
     return not failed_batches.exclude(pk=notification.pk).exists()
 
 
@@ -287,8 +288,8 @@ def _erase_addresses(notification: Notification) -> None:
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
     """Count an incident's subscriber emails by state, with all pending ones under "on_its_way"."""
     # Each notification is a batch of emails, and `subscribers` is its size.
-    batches = Notification.objects.filter(incident=incident_id, subscribers__gt=0)
-    counts = dict(batches.order_by("state").values_list("state").annotate(mails=Sum("subscribers")))
+    batches = Notification.objects.filter(incident=incident_id, subscriber_count__gt=0)
+    counts = dict(batches.order_by("state").values_list("state").annotate(mails=Sum("subscriber_count")))
     pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)
     if not counts and not pending_count:
         return {}
@@ -309,7 +310,7 @@ def handle_webhook(
 
 def _pause_unknown_mailboxes(notification: Notification, outcome: Outcome) -> None:
     """Pause the subscriptions of the addresses that the mail server reported as nonexistent ("gone")."""
-    if not notification.subscribers:  # not a batch of subscriber emails
+    if not notification.subscriber_count:  # not a batch of subscriber emails
         return
     if unknown_emails := outcome.evidence.get("gone"):
         subscriptions.pause(
@@ -323,17 +324,17 @@ def _split_batch(notification: Notification) -> None:
     halves_by_suffix = {"a": slice(None, middle), "b": slice(middle, None)}
     for suffix, half in halves_by_suffix.items():
         batch = notification.recipients[half]
-        deduplication_key = f"{notification.reason}{suffix}"
+        deduplication_key = f"{notification.deduplication_key}{suffix}"
         enqueue(
             notification.required_connection,
             notification.text,
-            reason=deduplication_key,
+            deduplication_key=deduplication_key,
             scopes=(),
             incident=notification.incident,
             update=notification.update,
             subject=notification.subject,
             recipients=batch,
             unsubscribe_urls=notification.unsubscribe_urls[half],
-            subscribers=len(batch),
+            subscriber_count=len(batch),
         )
-    notification.subscribers = 0  # otherwise the delivery totals would count these recipients twice
+    notification.subscriber_count = 0  # otherwise the delivery totals would count these recipients twice

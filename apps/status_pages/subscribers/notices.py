@@ -71,7 +71,7 @@ def send_message(
         queued_count += enqueue(
             route.connection,
             f"{message.subject}\n{message.body}",
-            reason=f"notice:{key}:{route.pk}",
+            deduplication_key=f"notice:{key}:{route.pk}",
             scopes=(),
             subject=message.subject,
             incident=incident,

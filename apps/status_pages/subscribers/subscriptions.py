@@ -45,8 +45,8 @@ IS_STANDING = Q(incident=None, person__isnull=False)  # to every incident that t
 
 def get_email_connection(organisation: Organisation) -> Connection | None:
     """Return the connection that sends subscriber emails, or None if subscriptions are disabled."""
-    page = StatusPage.objects.select_related("mail").filter(organisation=organisation).first()
-    return page.mail if page else None
+    page = StatusPage.objects.select_related("email_connection").filter(organisation=organisation).first()
+    return page.email_connection if page else None
 
 
 def enforce_ip_rate_limit(ip_address: str) -> None:
@@ -92,7 +92,15 @@ def request_subscription(
         _set_components(subscription, component_ids)
     subject, body = email_texts.build_confirmation_email(subscription)
     deduplication_key = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
-    enqueue(connection, body, reason=deduplication_key, scopes=(), subject=subject, recipients=[email], subscribers=1)
+    enqueue(
+        connection,
+        body,
+        deduplication_key=deduplication_key,
+        scopes=(),
+        subject=subject,
+        recipients=[email],
+        subscriber_count=1,
+    )
     return subscription
 
 
@@ -164,9 +172,9 @@ def _remove_from_queued_batches(subscription: Subscription) -> None:
         index = batch.unsubscribe_urls.index(url)
         del batch.unsubscribe_urls[index]
         del batch.recipients[index]
-        batch.subscribers -= 1
+        batch.subscriber_count -= 1
         if batch.recipients:
-            batch.save(update_fields=["recipients", "unsubscribe_urls", "subscribers"])
+            batch.save(update_fields=["recipients", "unsubscribe_urls", "subscriber_count"])
         else:
             batch.delete()
 

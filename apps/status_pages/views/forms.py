@@ -77,7 +77,7 @@ class StatusPageForm(forms.Form):
     ) -> None:
         """Add a name field per environment. `names` has the stored public component names by environment ID."""
         super().__init__(
-            data, files, initial={"open": page.open, "intro": page.intro, "email_connection": page.mail_id}
+            data, files, initial={"open": page.open, "intro": page.intro, "email_connection": page.email_connection_id}
         )
         if not has_logo:
             del self.fields["remove_logo"]

@@ -59,7 +59,7 @@ def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
             return _redirect_after_save(request, outcome, "Maintenance updated on the status page.")
         except ApplicationError as error:
             add_form_error(form, error)
-    context = {"form": form, "maintenance": maintenance, "stage": maintenance.stage(timezone.now())}
+    context = {"form": form, "maintenance": maintenance, "stage": maintenance.get_state(timezone.now())}
     return render(request, "status_pages/edit_maintenance.html", context, status=422 if form.errors else 200)
 
 

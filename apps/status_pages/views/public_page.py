@@ -176,7 +176,7 @@ def _save_settings(request: Request, form: StatusPageForm, names: dict[UUID, str
         open=data["open"],
         intro=data["intro"],
         names=names,
-        mail=data["email_connection"],
+        email_connection=data["email_connection"],
     )
     if content := data["logo"]:
         logo.set_logo(request.organisation, content, by=request.person)

@@ -22,7 +22,7 @@ def render_stakeholder_home(request: Request) -> HttpResponse:
     cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     home = build_home(request.organisation, get_visibility(request.person))
     page = StatusPage.objects.filter(organisation=request.organisation).first()
-    offers_subscriptions = page is not None and (page.open or page.mail_id is not None)
+    offers_subscriptions = page is not None and (page.open or page.email_connection_id is not None)
     context = {"home": home, "cursor": cursor, "offers_subscriptions": offers_subscriptions}
     return render(request, "status_pages/home.html", context)
 

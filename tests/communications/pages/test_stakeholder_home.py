@@ -26,7 +26,7 @@ def test_home_without_data_does_not_claim_health(environment, stella, browser_fo
 
 
 def test_stakeholder_subscribes_from_the_home_page(open_status_page, mail, incident, stella, browser_for):
-    StatusPage.objects.update(mail=mail)
+    StatusPage.objects.update(email_connection=mail)
     browser = browser_for(stella)
     follow_url = f"{incident.status_url}subscribe/"
     assert "/stakeholders/subscribe/" in browser.get("/").text
@@ -52,7 +52,7 @@ def test_ongoing_outage_leads_over_a_newer_monitored_incident(environment, stell
 
 
 def test_restricted_viewer_sees_only_their_services(open_status_page, mail, incident, browser_for):
-    StatusPage.objects.update(mail=mail)
+    StatusPage.objects.update(email_connection=mail)
     organisation = incident.organisation
     own = IncidentFactory(environment=create_production_environment(organisation, slug="api"), title="The API is slow")
     role = RoleFactory(organisation=organisation, slug="api-readers")

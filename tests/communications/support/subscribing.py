@@ -40,7 +40,7 @@ def api_environment(environment):
 def organisation(environment, api_environment, amy, mail):
     """An organisation with a public, two-component status page that accepts subscriptions."""
     names = {environment.pk: "The portal", api_environment.pk: "The API"}
-    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, mail=mail)
+    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names, email_connection=mail)
     return environment.organisation
 
 

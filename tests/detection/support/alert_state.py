@@ -52,7 +52,7 @@ def notify(
 def list_pages() -> list[str]:
     """Run the paging tasks, and return the titles of all pages so far."""
     alert_paging.page_on_call()
-    subjects = Notification.objects.filter(reason__startswith="alarm:").order_by("created_at", "pk")
+    subjects = Notification.objects.filter(deduplication_key__startswith="alarm:").order_by("created_at", "pk")
     return [subject.partition(": ")[2] for subject in subjects.values_list("subject", flat=True)]
 
 

@@ -67,7 +67,7 @@ def test_regression_during_an_outage_is_notified_once(team, store):
         team.run(release, seconds=15)
     assert list_states().count("inconclusive") == 2
     consume_events()
-    assert len(set(Notification.objects.values_list("reason", flat=True))) == 1
+    assert len(set(Notification.objects.values_list("deduplication_key", flat=True))) == 1
     assert "a dependency is failing" in Notification.objects.first().subject
 
 

@@ -84,7 +84,7 @@ class DrillScenario(Scenario):
 
     def list_emails(self, person=None):
         """Return the texts of the drill notifications for a user, by default the owner."""
-        emails = Notification.objects.filter(person=person or self.rae, reason__startswith="drill-")
+        emails = Notification.objects.filter(person=person or self.rae, deduplication_key__startswith="drill-")
         return list(emails.values_list("text", flat=True))
 
 

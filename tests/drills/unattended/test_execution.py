@@ -43,7 +43,7 @@ def assert_restored(scenario):
 def assert_no_one_was_paged(scenario):
     consume_events()
     stopped_runs.notify_operators()
-    assert not Notification.objects.filter(reason__regex="^(started|ended|incident-outcome):").exists()
+    assert not Notification.objects.filter(deduplication_key__regex="^(started|ended|incident-outcome):").exists()
     assert not Notification.objects.filter(connection=scenario.get_connection("paging")).exists()
     assert scenario.list_changes("pagerduty") == []
     assert not Update.objects.exists()

@@ -78,7 +78,7 @@ def _get_event_kind(notification: Notification) -> str:
     if notification.update_id:
         return "update.posted"
     kinds_by_prefix = {"asked": "question.asked", "ended": "rollback.succeeded"}
-    return kinds_by_prefix.get(notification.reason.partition(":")[0], "")
+    return kinds_by_prefix.get(notification.deduplication_key.partition(":")[0], "")
 
 
 def _advance_then_handle(handler: consumers.EventHandler, organisation_id: UUID, *, wait: bool) -> int | None:

@@ -92,7 +92,7 @@ def _add_followers(admin: Person, environments: list[Environment], mail_port: in
     )
     create_route(organisation, by=admin, name="Clients", audience="public", connection=mail, recipients=[rule.address])
     names = {environment.pk: environment.service.name for environment in environments}
-    public_page.configure(organisation, by=admin, open=True, intro="", names=names, mail=mail)
+    public_page.configure(organisation, by=admin, open=True, intro="", names=names, email_connection=mail)
     subscriptions.confirm(subscriptions.request_subscription(organisation, subscriber.address))
     # The subscription is confirmed already, and no event claims its confirmation email.
     Notification.objects.filter(connection=mail).update(state="given_up", next_attempt_at=None)

@@ -56,7 +56,7 @@ def notify():
 def summarise(*, is_new_day=True):
     """Let the summary fall due, and return the notifications that it queued."""
     if is_new_day:
-        Notification.objects.filter(reason__startswith="readiness-summary:").delete()
+        Notification.objects.filter(deduplication_key__startswith="readiness-summary:").delete()
     for model in (Problem, NotifiedCause):
         model.objects.exclude(summary_due_at=None).update(summary_due_at=timezone.now() - timedelta(days=1))
     return notify()

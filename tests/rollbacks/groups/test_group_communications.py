@@ -53,7 +53,7 @@ def chat(fleet: Fleet) -> Connection:
 
 
 def get_notifications(prefix: str) -> QuerySet[Notification]:
-    return Notification.objects.filter(reason__startswith=prefix)
+    return Notification.objects.filter(deduplication_key__startswith=prefix)
 
 
 def count_by_recipient(prefix: str) -> Counter[str]:

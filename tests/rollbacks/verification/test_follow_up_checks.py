@@ -130,11 +130,11 @@ def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any
     assert follow_up_checks.run_due_checks() == 1
     assert "It answers" in Event.objects.get(kind="rollback.proof_failed").details["message"]
     consume_events()
-    email = Notification.objects.get(reason__startswith="not-well:", person=scenario.rae)
+    email = Notification.objects.get(deduplication_key__startswith="not-well:", person=scenario.rae)
     assert email.subject == "portal production: follow-up checks failed after RB-1"
     assert (
         "portal failed its follow-up checks after RB-1."
-        in Notification.objects.get(reason__startswith="not-well:", person=None).text
+        in Notification.objects.get(deduplication_key__startswith="not-well:", person=None).text
     )
     browser = sign_in(scenario.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
