@@ -77,11 +77,49 @@ def wait_for_state(page: Page, *states: str) -> None:
     page.locator(selector).first.wait_for(state="attached", timeout=180_000)
 
 
+def arm_fault(page: Page) -> None:
+    """Make the hosting provider reject changes, and return to the overview."""
+    overview_url = page.url
+    page.goto(f"{overview_url}demo/controls/")
+    page.get_by_label("Vercel rejects the token with 401").check()
+    page.get_by_role("button", name="Arm fault").click()
+    page.get_by_role("button", name="Clear fault").wait_for()
+    page.goto(overview_url)
+
+
+def clear_fault_and_retry(demo: Demo, page: Page, rollback_url: str) -> None:
+    page.goto(f"{demo.url}/demo/controls/")
+    page.get_by_role("button", name="Clear fault").click()
+    page.get_by_text("No fault is armed.").wait_for()
+    page.goto(rollback_url)
+    page.get_by_role("button", name=re.compile("^Retry")).locator("visible=true").first.click()
+
+
+def capture_pages(demo: Demo, page: Page) -> None:
+    """Take the screenshots that need no rollback, and return to the overview."""
+    paths = {
+        "declare": "/incidents/new/",
+        "freeze": "/freezes/new/",
+        "status-page": "/status/motion-mavericks/",
+        "service": "/services/uploads/",
+    }
+    for name, path in paths.items():
+        page.goto(demo.url + path)
+        take_screenshot(page, name)
+    page.goto(f"{demo.url}/")
+    page.get_by_role("link", name="Not ready").first.click()
+    page.wait_for_url(re.compile("/services/"))
+    take_screenshot(page, "readiness")
+    page.goto(f"{demo.url}/")
+
+
 def capture_walkthrough(demo: Demo) -> None:
-    """Complete one rollback and take a screenshot of each role's view."""
+    """Complete one rollback, which stops once, and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
     commander.locator(".environments tbody tr").first.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
     take_screenshot(commander, "now")
+    capture_pages(demo, commander)
+    arm_fault(commander)
     commander.get_by_role("link", name=re.compile("^Roll back")).first.click()
     commander.get_by_role("button", name=re.compile("^Request approval")).click()
     commander.wait_for_url(re.compile(r"/rollbacks/[0-9a-f-]{36}/"))
@@ -95,7 +133,9 @@ def capture_walkthrough(demo: Demo) -> None:
     take_screenshot(lead, "approval")
     approve(lead)
     approve(founder)
-    wait_for_state(commander, "running")
+    wait_for_state(commander, "needs_operator")
+    take_screenshot(commander, "stopped")
+    clear_fault_and_retry(demo, commander, rollback_url)
     commander.locator('[data-step="2"][data-state="verifying"]').wait_for(state="attached", timeout=120_000)
     take_screenshot(commander, "running")
     wait_for_state(commander, "succeeded", "failed", "needs_operator")
@@ -109,6 +149,8 @@ def capture_walkthrough(demo: Demo) -> None:
     partner = demo.sign_in_as("reliability-partner")
     partner.goto(f"{demo.url}/playbooks/portal-release-rollback/")
     take_screenshot(partner, "playbook")
+    partner.goto(f"{demo.url}/playbooks/portal-release-rollback/draft/steps/2/")
+    take_screenshot(partner, "editor")
 
 
 def main() -> None:
