@@ -10,8 +10,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
-from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from rollback_portal.text import join_names

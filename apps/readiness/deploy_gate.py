@@ -10,6 +10,7 @@ from apps.deployments.freezes import find_release_blocks, format_scope
 from apps.deployments.models import Environment, Freeze, Service
 from apps.deployments.services import format_archived_reason
 from apps.playbooks.library import has_rollback_playbook
+from apps.readiness.freeze_exemptions import is_exempt
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
 from apps.releases.gate import (
     Identification,
@@ -37,7 +38,6 @@ from apps.releases.identity import (
 )
 from apps.releases.marking import get_known_bad_reason
 from apps.releases.verdicts import KNOWN_BAD, Verdict
-from apps.rollbacks.freezes import is_exempt
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import ACTIVE_STATES

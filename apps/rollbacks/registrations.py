@@ -10,6 +10,7 @@ from apps.providers.connections import hook_received
 from apps.releases.tracking import register_cause_resolver
 from apps.releases.verification import register_verification_blocker
 from apps.rollbacks import (
+    blocked_runs,
     blockers,
     commands,
     environment_queue,
@@ -19,9 +20,9 @@ from apps.rollbacks import (
     step_requests,
     wake,
 )
-from apps.rollbacks.engine import release_cause, step_approvals
-from apps.rollbacks.freezes import blocked_runs
+from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import results
+from apps.rollbacks.outcomes import release_cause
 from apps.rollbacks.planning import approval_rules, remarks
 
 register_decision_handlers(

@@ -17,7 +17,7 @@ from apps.notifications.outbox import fit_subject
 from apps.paging import alert_paging
 from apps.people.on_call import rotations
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.verification import effectiveness
+from apps.rollbacks.outcomes import effectiveness
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.communications.fixtures import lost_signal
 from tests.communications.support.worker import deliver_messages

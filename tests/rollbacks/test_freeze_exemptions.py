@@ -8,7 +8,7 @@ from apps.core.clock import database_now, frozen_at
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import EnvironmentConnection, ScheduleInput
 from apps.readiness.deploy_gate import check_no_freeze
-from apps.rollbacks.engine.release_cause import BUILD_WINDOW
+from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 

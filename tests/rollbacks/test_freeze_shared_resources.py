@@ -13,7 +13,7 @@ from apps.deployments.freezes.lifecycle import start_freeze as create_freeze
 from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
 from apps.deployments.services import lifecycle as services
 from apps.readiness.deploy_gate import check_no_freeze, evaluate_gate
-from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
+from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event

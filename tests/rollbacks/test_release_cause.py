@@ -17,8 +17,8 @@ from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.rollbacks import lifecycle
-from apps.rollbacks.engine import release_cause
 from apps.rollbacks.interventions import requests
+from apps.rollbacks.outcomes import release_cause
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory

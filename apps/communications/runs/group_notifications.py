@@ -16,8 +16,7 @@ from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
 from apps.rollbacks import group_events
-from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models import RollbackGroup
+from apps.rollbacks.models import GroupStatus, RollbackGroup
 from apps.rollbacks.outcomes import get_effects
 from apps.rollbacks.states import RollbackState
 from apps.timeline.consumers import event_handler

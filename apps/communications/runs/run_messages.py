@@ -15,14 +15,18 @@ from apps.health.status import get_health
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition import Operation
 from apps.releases.tracking import get_active_pin
-from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions import build_summary, list_options, load_summary
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import get_effects, get_losses, prefetch_loss_data
+from apps.rollbacks.models import GroupStatus, Rollback
+from apps.rollbacks.outcomes import (
+    find_effectiveness_event,
+    get_effects,
+    get_losses,
+    get_unassessed_runs,
+    prefetch_loss_data,
+)
 from apps.rollbacks.planning import EffectOutcome, Effects, load_plan
 from apps.rollbacks.progress import list_active_toggles
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.verification import find_effectiveness_event, get_unassessed_runs
 from apps.status_pages.updates import list_templates
 from apps.timeline.models import Visibility
 from rollback_portal.text import join_names

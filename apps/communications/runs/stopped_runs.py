@@ -40,9 +40,8 @@ from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.rollbacks import events, group_events
 from apps.rollbacks.groups import coordinator
-from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lifecycle import lock
-from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup
 from apps.rollbacks.planning import list_operator_roles
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.status_pages.models import RouteTiming

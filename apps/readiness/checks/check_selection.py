@@ -13,7 +13,7 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import build_fingerprint
 from apps.rollbacks.planning import FOLLOW_UP_POSITION, PlannedStep, StepSpec, list_changing_steps, plan_step
-from apps.rollbacks.verification import is_provider_check
+from apps.rollbacks.verification.provider_checks import is_provider_check
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 

@@ -33,7 +33,7 @@ from apps.rollbacks.planning import (
     may_refuse_proposal,
     switches_release,
 )
-from apps.rollbacks.verification import is_provider_check
+from apps.rollbacks.verification.provider_checks import is_provider_check
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.text import join_names

@@ -1,1 +1,1 @@
-"""Coordinated rollbacks: their model, events, status, proposals, operations, coordinator and pages."""
+"""Coordinated rollbacks: their proposals, operations, coordinator and pages."""

@@ -22,9 +22,8 @@ from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
 from apps.rollbacks import environment_queue, events, group_events, lifecycle, paused_runs, recovery, step_requests
 from apps.rollbacks.engine import admission
-from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.models import Rollback, RollbackGroup, Step
+from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup, Step
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event, transition_group, transition_run

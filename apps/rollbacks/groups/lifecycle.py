@@ -14,8 +14,7 @@ from apps.core.exceptions import ApplicationError, PermissionResult
 from apps.rollbacks import group_events, lifecycle, paused_runs, step_requests, wake
 from apps.rollbacks import permissions as run_permissions
 from apps.rollbacks.groups import coordinator, permissions
-from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models import RollbackGroup
+from apps.rollbacks.models import GroupStatus, RollbackGroup
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdicts
 from apps.rollbacks.states import RollbackState
 

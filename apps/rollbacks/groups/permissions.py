@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from apps.accounts.permissions import Actor, can_see
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.rollbacks.groups.status import SETTLED_STATES, GroupStatus
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.models.group_status import SETTLED_STATES, GroupStatus
 from apps.rollbacks.permissions import may_operate, may_propose
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 

@@ -1,5 +1,6 @@
 """Models for runs and coordinated rollbacks, and the types of their stored JSON."""
 
+from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.runs import (
     Attempt,

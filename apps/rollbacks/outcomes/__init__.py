@@ -1,4 +1,4 @@
-"""What a run changed: its effects, lost data and commits."""
+"""What a run changed (its effects, lost data, commits and releases), and whether it helped."""
 
 from apps.rollbacks.outcomes.changes import get_changes, summarize
 from apps.rollbacks.outcomes.commits.code_changes import find_code_changes, find_fetched_changes, get_code_changes
@@ -10,4 +10,6 @@ from apps.rollbacks.outcomes.data_loss import (
     list_loss_statuses,
     prefetch_loss_data,
 )
+from apps.rollbacks.outcomes.effectiveness import describe_ineffective, find_effectiveness_event, get_unassessed_runs
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects, prefetch_effects
+from apps.rollbacks.outcomes.release_cause import BUILD_WINDOW, may_have_built

@@ -24,7 +24,7 @@ from apps.deployments import permissions, services
 from apps.deployments.freezes import attach_shared_connections, cancel_own_freeze, format_lift_extent, format_scope
 from apps.deployments.models import Freeze, FreezeState, Occurrence, Pin
 from apps.playbooks.permissions import may_read
-from apps.rollbacks.freezes.blocked_runs import BlockedRun, filter_blocked_by, list_freezable_runs, list_resuming_runs
+from apps.rollbacks.blocked_runs import BlockedRun, filter_blocked_by, list_freezable_runs, list_resuming_runs
 from apps.rollbacks.views.freeze_forms import FreezeForm, LiftFreezeForm
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_history

@@ -30,6 +30,7 @@ from apps.rollbacks.groups.views.membership import find_membership
 from apps.rollbacks.interventions.failure_summary import build_summary, get_live_version
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.outcomes.changes import get_changes
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
@@ -62,7 +63,6 @@ from apps.rollbacks.states import (
     RollbackState,
     StepState,
 )
-from apps.rollbacks.verification import effectiveness
 from apps.timeline.live import get_latest_seq, live_topic
 from apps.timeline.models import Event
 

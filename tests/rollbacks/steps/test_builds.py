@@ -15,15 +15,15 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.file_format.inputs import validate_inputs
 from apps.playbooks.file_format.parser import parse
+from apps.readiness.freeze_exemptions import is_exempt
 from apps.releases.identity.names import parse_name
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin
-from apps.rollbacks.engine.release_cause import find_release_cause
-from apps.rollbacks.freezes.exemptions import is_exempt
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.fetching import fetch_due
 from apps.rollbacks.outcomes.effects import get_effects
+from apps.rollbacks.outcomes.release_cause import find_release_cause
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario

@@ -14,8 +14,8 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.merging import merge_deployments
 from apps.releases.verdicts import get_verdict
+from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
-from apps.rollbacks.verification import effectiveness
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in

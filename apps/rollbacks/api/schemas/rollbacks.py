@@ -43,6 +43,7 @@ from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.interventions.failure_summary import build_summary
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.outcomes.changes import get_changes
+from apps.rollbacks.outcomes.effectiveness import has_helped
 from apps.rollbacks.outcomes.effects import get_effects, get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.planning.next_actions import list_next_action_notes
@@ -55,7 +56,6 @@ from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.states import RollbackState
-from apps.rollbacks.verification.effectiveness import has_helped
 from apps.web.rest_api import Formerly, ResponseSchema
 
 ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))

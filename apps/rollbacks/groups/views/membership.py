@@ -9,8 +9,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.groups import coordinator, permissions
-from apps.rollbacks.groups.status import GroupStatus
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import GroupStatus, Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 

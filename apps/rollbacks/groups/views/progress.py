@@ -14,9 +14,8 @@ from apps.approvals.models import ApprovalState
 from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.tracking import LiveStatus, get_live_status
-from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
-from apps.rollbacks.models import FollowUpStage, Rollback, RollbackGroup, Step
+from apps.rollbacks.models import FollowUpStage, GroupStatus, Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.changes import has_run
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.effect_types import EffectOutcome

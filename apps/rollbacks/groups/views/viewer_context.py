@@ -20,10 +20,10 @@ from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposa
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
-from apps.rollbacks.groups.status import GroupStatus
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.interventions.options import list_options
+from apps.rollbacks.models import GroupStatus
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments

@@ -15,7 +15,7 @@ from apps.deployments.freezes import (
 )
 from apps.deployments.models import REPEAT_INTERVALS, ScheduleInput
 from apps.people.management import as_command_error
-from apps.rollbacks.freezes.blocked_runs import filter_blocked_by, list_freezable_runs
+from apps.rollbacks.blocked_runs import filter_blocked_by, list_freezable_runs
 from apps.rollbacks.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
 

@@ -19,7 +19,7 @@ from apps.deployments.freezes import (
 from apps.deployments.models import Freeze, FreezeState
 from apps.deployments.services import request_lift
 from apps.people.management import as_command_error
-from apps.rollbacks.freezes.blocked_runs import describe_lift_effects
+from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.management.arguments import (
     add_freeze_arguments,
     get_person_by_email,

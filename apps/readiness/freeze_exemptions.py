@@ -14,9 +14,8 @@ from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import EffectKind
 from apps.releases.gate import has_served, is_release
 from apps.releases.identity import ReleaseIdentity, ReleaseName
-from apps.rollbacks.engine.release_cause import BUILD_WINDOW, may_have_built
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.outcomes import BUILD_WINDOW, get_planned_effects, may_have_built
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
 
 REVERT_ACTIONS = ("revert_pull_request", "restore_branch")

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.runs import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from rollback_portal.text import join_names
 
