@@ -17,7 +17,7 @@ from apps.incidents.models import Incident
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection
 from apps.providers.models import Connection
-from apps.rollbacks import group_events
+from apps.rollbacks import events as rollback_events
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -49,10 +49,10 @@ def start_threads(event: Event) -> None:
     events.CONFIRMED,
     events.APPROVAL_REQUESTED,
     events.ESCALATED,
-    group_events.STAGE_STARTED,
-    group_events.STATE_CHANGED,
-    group_events.NEEDS_OPERATOR,
-    *group_events.TERMINAL_EVENTS,
+    rollback_events.GROUP_STAGE_STARTED,
+    rollback_events.GROUP_STATE_CHANGED,
+    rollback_events.GROUP_NEEDS_OPERATOR,
+    *rollback_events.GROUP_TERMINAL_EVENTS,
     incidents.SEVERITY_CHANGED,
     incidents.TITLE_CORRECTED,
     incidents.FACTS_CORRECTED,

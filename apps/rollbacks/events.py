@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, field
 
-from apps.rollbacks import group_events  # noqa: F401 (discovery imports only this module)
 from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 RECOVERY_OPTION_CHOSEN = register_event_kind("way.chosen", "{actor} chose “{name}”{against}: {reason}")
@@ -145,6 +144,37 @@ TERMINAL_EVENTS = (
     EXPIRED,
     SUPERSEDED,
 )  # each of these ends a rollback
+
+# Coordinated rollbacks. Their members record their own events too.
+GROUP_PROPOSED = register_event_kind("rollback_group.proposed", "{actor} proposed a coordinated rollback: {title}")
+GROUP_REPLANNED = register_event_kind(
+    "rollback_group.replanned", "{actor} updated the plans: {title}. Previous approvals were cleared."
+)
+GROUP_APPROVED = register_event_kind("rollback_group.approved", "Approved: {title}")
+GROUP_STAGE_STARTED = register_event_kind("rollback_group.stage_started", "Stage {stage} of {stages} started: {title}")
+GROUP_NEEDS_OPERATOR = register_event_kind("rollback_group.operator_needed", "Action needed: {title}. {reason}")
+GROUP_CONTINUED = register_event_kind(
+    "rollback_group.continued", "{actor} continued although stage {stage} did not succeed: {title}. {reason}"
+)
+GROUP_PAUSE_REQUESTED = register_event_kind("rollback_group.pause_requested", "{actor} paused: {title}. {reason}")
+GROUP_RESUMED = register_event_kind("rollback_group.resumed", "{actor} resumed: {title}. {reason}")
+GROUP_CANCEL_REQUESTED = register_event_kind("rollback_group.cancel_requested", "{actor} cancelled: {title}. {reason}")
+GROUP_STATE_CHANGED = register_event_kind("rollback_group.state_changed", "{label}: {title}", verbose=True)
+GROUP_SUCCEEDED = register_event_kind("rollback_group.succeeded", "Succeeded: {title}")
+GROUP_FAILED = register_event_kind("rollback_group.failed", "Failed: {title}. {reason}")
+GROUP_CANCELLED = register_event_kind("rollback_group.cancelled", "Cancelled: {title}. {reason}")
+GROUP_SUPERSEDED = register_event_kind("rollback_group.superseded", "Superseded: {title}. {reason}")
+GROUP_REJECTED = register_event_kind("rollback_group.rejected", "Rejected: {title}. {reason}")
+GROUP_EXPIRED = register_event_kind("rollback_group.expired", "Approval expired: {title}. {reason}")
+
+GROUP_TERMINAL_EVENTS = (
+    GROUP_SUCCEEDED,
+    GROUP_FAILED,
+    GROUP_CANCELLED,
+    GROUP_SUPERSEDED,
+    GROUP_REJECTED,
+    GROUP_EXPIRED,
+)
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,6 @@ from apps.paging import events as paging
 from apps.paging.models import Page
 from apps.readiness import events as readiness
 from apps.rollbacks import events as rollbacks
-from apps.rollbacks import group_events as groups
 from apps.rollbacks.api import PlannedEffect
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_planned_effects
@@ -258,9 +257,9 @@ EVENT_TYPES = (
     EventType("rollback.rejected", RollbackEventData, [rollbacks.REJECTED]),
     EventType("rollback.expired", RollbackEventData, [rollbacks.EXPIRED]),
     EventType("rollback.superseded", RollbackEventData, [rollbacks.SUPERSEDED]),
-    EventType("rollback_group.proposed", RollbackGroupEventData, [groups.PROPOSED]),
-    EventType("rollback_group.needs_operator", RollbackGroupEventData, [groups.NEEDS_OPERATOR]),
-    EventType("rollback_group.finished", FinishedRollbackGroupEventData, list(groups.TERMINAL_EVENTS)),
+    EventType("rollback_group.proposed", RollbackGroupEventData, [rollbacks.GROUP_PROPOSED]),
+    EventType("rollback_group.needs_operator", RollbackGroupEventData, [rollbacks.GROUP_NEEDS_OPERATOR]),
+    EventType("rollback_group.finished", FinishedRollbackGroupEventData, list(rollbacks.GROUP_TERMINAL_EVENTS)),
     EventType("release.verified", ReleaseEventData, [deployments.VERIFIED]),
     EventType("release.verification_failed", ReleaseEventData, [deployments.VERIFICATION_FAILED]),
     EventType("release.verification_inconclusive", ReleaseEventData, [deployments.VERIFICATION_INCONCLUSIVE]),

@@ -15,7 +15,7 @@ from apps.communications.runs.run_messages import describe_deploy_block, describ
 from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
-from apps.rollbacks import group_events
+from apps.rollbacks import events
 from apps.rollbacks.models import GroupStatus, RollbackGroup
 from apps.rollbacks.outcomes import get_effects
 from apps.rollbacks.states import RollbackState
@@ -23,7 +23,7 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 
-@event_handler("announce coordinated rollback starts", group_events.STAGE_STARTED)
+@event_handler("announce coordinated rollback starts", events.GROUP_STAGE_STARTED)
 def announce_start(event: Event) -> None:
     group = RollbackGroup.objects.get(pk=event.subject_id)
     if group.finished_at:
@@ -38,7 +38,7 @@ def announce_start(event: Event) -> None:
     _post(status, render, f"started:{group.pk}")
 
 
-@event_handler("announce coordinated rollback outcomes", *group_events.TERMINAL_EVENTS, group_events.CANCEL_REQUESTED)
+@event_handler("announce coordinated rollback outcomes", *events.GROUP_TERMINAL_EVENTS, events.GROUP_CANCEL_REQUESTED)
 def announce_end(event: Event) -> None:
     """Announce how an approved coordinated rollback ended, in chats and to the people concerned."""
     group = RollbackGroup.objects.get(pk=event.subject_id)

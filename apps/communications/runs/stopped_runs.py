@@ -38,7 +38,7 @@ from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
-from apps.rollbacks import events, group_events
+from apps.rollbacks import events
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup
@@ -148,11 +148,11 @@ def _find_group_stop_event(group: RollbackGroup) -> Event | None:
 
     Reminders are timed from that event, so that members that stop later do not restart them.
     """
-    kinds = [group_events.NEEDS_OPERATOR.name, group_events.STATE_CHANGED.name]
+    kinds = [events.GROUP_NEEDS_OPERATOR.name, events.GROUP_STATE_CHANGED.name]
     history = Event.objects.for_incident(group.incident_id).filter(subject_id=str(group.pk), kind__in=kinds)
     stop_event = None
     for event in history.order_by("-pk"):  # newest first
-        if event.kind != group_events.NEEDS_OPERATOR.name:
+        if event.kind != events.GROUP_NEEDS_OPERATOR.name:
             break
         stop_event = event
     return stop_event

@@ -40,7 +40,7 @@ from apps.providers.models import RunnerState
 from apps.providers.runners.outages import get_runners_in_use
 from apps.readiness.current import get_readiness_by_environment
 from apps.readiness.results import ReadinessState
-from apps.rollbacks import group_events
+from apps.rollbacks import events
 from apps.rollbacks.engine import task_health
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
@@ -211,7 +211,7 @@ def _collect_rollback_gauges(now: datetime) -> Iterator[Metric]:
     runs = runs.exclude(has_group_started, is_in_later_stage)
     stage_starts = Event.objects.filter(
         incident=OuterRef("incident"),
-        kind=group_events.STAGE_STARTED.name,
+        kind=events.GROUP_STAGE_STARTED.name,
         subject_id=Cast(OuterRef("group_id"), CharField()),
     )
     latest_stage_started_at = Subquery(stage_starts.order_by("-pk").values("occurred_at")[:1])

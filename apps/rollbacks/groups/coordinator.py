@@ -20,7 +20,7 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
-from apps.rollbacks import environment_queue, events, group_events, lifecycle, paused_runs, recovery, step_requests
+from apps.rollbacks import environment_queue, events, lifecycle, paused_runs, recovery, step_requests
 from apps.rollbacks.engine import admission
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup, Step
@@ -31,13 +31,13 @@ from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.event_kinds import EventKind
 
 EVENT_BY_STATE: dict[str, EventKind] = {
-    RollbackState.NEEDS_OPERATOR: group_events.NEEDS_OPERATOR,
-    RollbackState.SUCCEEDED: group_events.SUCCEEDED,
-    RollbackState.FAILED: group_events.FAILED,
-    RollbackState.CANCELLED: group_events.CANCELLED,
-    RollbackState.SUPERSEDED: group_events.SUPERSEDED,
-    RollbackState.REJECTED: group_events.REJECTED,
-    RollbackState.EXPIRED: group_events.EXPIRED,
+    RollbackState.NEEDS_OPERATOR: events.GROUP_NEEDS_OPERATOR,
+    RollbackState.SUCCEEDED: events.GROUP_SUCCEEDED,
+    RollbackState.FAILED: events.GROUP_FAILED,
+    RollbackState.CANCELLED: events.GROUP_CANCELLED,
+    RollbackState.SUPERSEDED: events.GROUP_SUPERSEDED,
+    RollbackState.REJECTED: events.GROUP_REJECTED,
+    RollbackState.EXPIRED: events.GROUP_EXPIRED,
 }
 
 
@@ -199,7 +199,7 @@ def _get_cancellation_reason(status: GroupStatus) -> str:
 
 def _record_approval(group: RollbackGroup) -> None:
     transition_group(group, RollbackState.QUEUED)
-    record_group_event(group_events.APPROVED, group, by=SYSTEM, plan_hash=group.plan_hash)
+    record_group_event(events.GROUP_APPROVED, group, by=SYSTEM, plan_hash=group.plan_hash)
 
 
 def _expire(members: Iterable[Rollback]) -> None:
@@ -257,7 +257,7 @@ def _start_next_stage(status: GroupStatus) -> None:
     group.waiting_since = None  # no longer waiting for an operator
     group.save(update_fields=["current_stage", "waiting_since"])
     record_group_event(
-        group_events.STAGE_STARTED, group, by=SYSTEM, stage=group.current_stage, stages=status.stage_count
+        events.GROUP_STAGE_STARTED, group, by=SYSTEM, stage=group.current_stage, stages=status.stage_count
     )
     for member in status.unfinished:
         if member.group_stage != group.current_stage:
@@ -286,7 +286,7 @@ def _update_state(status: GroupStatus) -> None:
     group = status.group
     derived = status.derive_state()
     transition_group(group, derived.state, reason=derived.reason)
-    event_kind = EVENT_BY_STATE.get(group.state, group_events.STATE_CHANGED)
+    event_kind = EVENT_BY_STATE.get(group.state, events.GROUP_STATE_CHANGED)
     label = group.get_state_display()
     record_group_event(event_kind, group, by=SYSTEM, reason=group.reason, label=label, state=group.state)
     if group.finished_at and group.approved_at:

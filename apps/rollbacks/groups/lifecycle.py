@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import Actor, Visibility, get_internal_visibility, get_scope
 from apps.approvals.requests import Ballot, StaleRequestError, cast_vote, require_participant
 from apps.core.exceptions import ApplicationError, PermissionResult
-from apps.rollbacks import group_events, lifecycle, paused_runs, step_requests, wake
+from apps.rollbacks import events, lifecycle, paused_runs, step_requests, wake
 from apps.rollbacks import permissions as run_permissions
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.models import GroupStatus, RollbackGroup
@@ -47,7 +47,7 @@ def pause(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     reason = lifecycle.clean_reason(reason)
     status.group.pause_requested = True
     status.group.save(update_fields=["pause_requested"])
-    coordinator.record_group_event(group_events.PAUSE_REQUESTED, status.group, by=by, reason=reason)
+    coordinator.record_group_event(events.GROUP_PAUSE_REQUESTED, status.group, by=by, reason=reason)
     for member in status.started:
         if member.pause_requested:
             # Already paused. Withdraw any pending request to resume it, whose approval would override this pause.
@@ -68,7 +68,7 @@ def resume(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     reason = lifecycle.clean_reason(reason)
     status.group.pause_requested = False
     status.group.save(update_fields=["pause_requested"])
-    coordinator.record_group_event(group_events.RESUMED, status.group, by=by, reason=reason)
+    coordinator.record_group_event(events.GROUP_RESUMED, status.group, by=by, reason=reason)
     for member in status.paused:
         if paused_runs.is_approval_expired(member):
             lifecycle.cancel(member, by=by, reason="The approval expired before any request was sent.")
@@ -95,7 +95,7 @@ def continue_after_failure(group: RollbackGroup, *, by: Person, stage: int, reas
         )
     status.group.accepted_stage = stage
     status.group.save(update_fields=["accepted_stage"])
-    coordinator.record_group_event(group_events.CONTINUED, status.group, by=by, stage=stage, reason=reason)
+    coordinator.record_group_event(events.GROUP_CONTINUED, status.group, by=by, stage=stage, reason=reason)
     return _coordinate(group)
 
 
@@ -106,7 +106,7 @@ def cancel(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     reason = lifecycle.clean_reason(reason)
     status.group.cancel_requested = True
     status.group.save(update_fields=["cancel_requested"])
-    coordinator.record_group_event(group_events.CANCEL_REQUESTED, status.group, by=by, reason=reason)
+    coordinator.record_group_event(events.GROUP_CANCEL_REQUESTED, status.group, by=by, reason=reason)
     coordinator.cancel_unstarted(status.waiting, reason, by=by)  # the members whose stage has not started
     for member in filter(run_permissions.can_cancel, status.started):
         lifecycle.cancel(member, by=by, reason=reason)

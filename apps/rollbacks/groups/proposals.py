@@ -28,7 +28,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.identity import ReleaseIdentity
 from apps.releases.tracking import poll_host_now
-from apps.rollbacks import group_events, permissions, proposals
+from apps.rollbacks import events, permissions, proposals
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models import Finding, Rollback, RollbackGroup
@@ -110,7 +110,7 @@ def propose(drafts: Sequence[MemberDraft]) -> RollbackGroup:
         joint_approval=joint_approval,
         proposed_at=database_now(),
     )
-    coordinator.record_group_event(group_events.PROPOSED, group, by=requester, plan_hash=group.plan_hash)
+    coordinator.record_group_event(events.GROUP_PROPOSED, group, by=requester, plan_hash=group.plan_hash)
     for member in drafts:
         proposals.propose(member.proposal_input, member.draft, group=group, group_stage=member.stage)
     return group
@@ -142,7 +142,7 @@ def replan(group: RollbackGroup, drafts: Sequence[MemberDraft]) -> RollbackGroup
     group.joint_approval = _create_joint_approval(drafts)
     group.save(update_fields=["joint_approval"])
     requester = drafts[0].proposal_input.requester
-    coordinator.record_group_event(group_events.REPLANNED, group, by=requester, plan_hash=group.plan_hash)
+    coordinator.record_group_event(events.GROUP_REPLANNED, group, by=requester, plan_hash=group.plan_hash)
 
     runs_by_id = {run.pk: run for run in status.members}
     for member in drafts:

@@ -21,7 +21,6 @@ from apps.incidents.duplicates import get_with_duplicates
 from apps.incidents.impact import copy_for_viewer
 from apps.incidents.models import Incident
 from apps.rollbacks import events as run_events
-from apps.rollbacks import group_events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
@@ -57,14 +56,14 @@ RUN_MILESTONES = {
     run_events.STAGE_FAILED.name: "checks_failed",
 }
 GROUP_MILESTONES = {
-    group_events.APPROVED.name: "approved",
-    group_events.STAGE_STARTED.name: "started",
-    group_events.STATE_CHANGED.name: "",  # depends on the new state
-    group_events.NEEDS_OPERATOR.name: "delayed",
-    group_events.FAILED.name: "failed",
-    group_events.CANCELLED.name: "cancelled",
-    group_events.SUPERSEDED.name: "superseded",
-    group_events.SUCCEEDED.name: "finished",
+    run_events.GROUP_APPROVED.name: "approved",
+    run_events.GROUP_STAGE_STARTED.name: "started",
+    run_events.GROUP_STATE_CHANGED.name: "",  # depends on the new state
+    run_events.GROUP_NEEDS_OPERATOR.name: "delayed",
+    run_events.GROUP_FAILED.name: "failed",
+    run_events.GROUP_CANCELLED.name: "cancelled",
+    run_events.GROUP_SUPERSEDED.name: "superseded",
+    run_events.GROUP_SUCCEEDED.name: "finished",
 }
 GROUP_STATE_MILESTONES = {RollbackState.PAUSED.value: "delayed", RollbackState.RUNNING.value: "resumed"}
 FREEZE_EVENT_KINDS = frozenset({run_events.BLOCKED_BY_FREEZE.name, run_events.BLOCKED_BY_SHARED_FREEZE.name})
@@ -196,7 +195,7 @@ def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> It
         if event.kind in GROUP_MILESTONES:
             frozen_group_ids.discard(event.subject_id)  # the group's new state supersedes the delay
             stops = {planned for run_id, planned in is_planned_by_run.items() if group_ids[run_id] == event.subject_id}
-            if event.kind == group_events.NEEDS_OPERATOR.name and stops == {True}:
+            if event.kind == run_events.GROUP_NEEDS_OPERATOR.name and stops == {True}:
                 yield "resumed", event.subject_id, event
             elif name := _name_group_event(event):
                 yield name, event.subject_id, event
@@ -217,9 +216,9 @@ def _name_events(events: Iterable[EventRow], group_ids: Mapping[str, str]) -> It
 
 def _name_group_event(event: EventRow) -> str:
     """Return the milestone name for an event of a coordinated rollback, or "" if it is not a milestone."""
-    if event.kind == group_events.STAGE_STARTED.name and event.stage != 1:
+    if event.kind == run_events.GROUP_STAGE_STARTED.name and event.stage != 1:
         return "next_stage"
-    if event.kind == group_events.STATE_CHANGED.name:
+    if event.kind == run_events.GROUP_STATE_CHANGED.name:
         return GROUP_STATE_MILESTONES.get(event.state or "", "")
     return GROUP_MILESTONES[event.kind]
 
@@ -247,7 +246,7 @@ def _should_announce(name: str, event_kind: str, earlier_names: list[str]) -> bo
         # A run that has not started may record no further event, so show it as cancelled now.
         is_waiting_to_start = was_announced and not has_started
         return is_waiting_to_start and not is_repeat
-    if event_kind == group_events.CANCELLED.name:
+    if event_kind == run_events.GROUP_CANCELLED.name:
         return was_announced  # do not report cancelling a rollback that readers never heard of
     if name == "resolved":
         return previous_name != "resolved_while_failing"  # that milestone already announced the resolution
