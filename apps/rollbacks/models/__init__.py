@@ -2,20 +2,18 @@
 
 from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
+from apps.rollbacks.models.installation import DatabaseIdentity, KnownKeys, Worker
 from apps.rollbacks.models.runs import (
     Attempt,
     AttemptEvidence,
     Comparison,
-    DatabaseIdentity,
     FollowUpStage,
-    KnownKeys,
     LogLine,
     Plan,
     Rollback,
     RollbackQuerySet,
     RowCount,
     Step,
-    Worker,
 )
 from apps.rollbacks.models.stored_types import (
     Finding,
