@@ -21,7 +21,6 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.playbooks.library import get_definition
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
-from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import needs_target, require_matching_default, select_playbook_for_release
@@ -61,7 +60,7 @@ def find_pending_rollback(deployment: Deployment) -> Rollback | None:
     unfinished_runs = (
         runs.exclude(state__in=FINAL_STATES).exclude_undecided_assistant_proposals().order_by("-proposed_at")
     )
-    return next((run for run in unfinished_runs if not is_only_monitoring(run)), None)
+    return next((run for run in unfinished_runs if not run.is_only_monitoring()), None)
 
 
 def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:

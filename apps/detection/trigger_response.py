@@ -43,7 +43,6 @@ from apps.releases.targets import resolve_target
 from apps.releases.tracking import poll_host_now
 from apps.releases.verification import began_during_outage, follows_failed_release
 from apps.rollbacks import proposals
-from apps.rollbacks.environment_queue import is_only_monitoring
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning import (
     PlanDraft,
@@ -201,7 +200,7 @@ def _has_pending_rollback(environment: Environment) -> bool:
     """Return True if a rollback is active or awaiting approval. Runs that are only monitoring do not count."""
     states = [*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
     runs = Rollback.objects.filter(environment=environment, state__in=states).exclude_undecided_assistant_proposals()
-    return any(not is_only_monitoring(run) for run in runs)
+    return any(not run.is_only_monitoring() for run in runs)
 
 
 def _get_skip_reason(environment: Environment, since: datetime) -> str:

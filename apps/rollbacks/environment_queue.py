@@ -8,9 +8,9 @@ from __future__ import annotations
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from apps.deployments.models import NOTIFICATION_ROLES, Environment
-from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState, StepState
+from apps.deployments.models import Environment
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
 
 
 def list_runs_ahead(rollback: Rollback) -> list[Rollback]:
@@ -26,34 +26,10 @@ def list_runs_ahead(rollback: Rollback) -> list[Rollback]:
 
 def find_blocking_run(rollback: Rollback) -> Rollback | None:
     """Return a run that must end before this one may start, or None."""
-    return next((run for run in list_runs_ahead(rollback) if not is_only_monitoring(run)), None)
-
-
-def is_only_monitoring(run: Rollback) -> bool:
-    """Return True if the run has made all its changes and is only confirming that a check keeps passing."""
-    is_stopping = run.pause_requested or run.cancel_requested or run.compensating
-    if run.state != RollbackState.RUNNING or is_stopping:
-        return False
-    remaining_steps = list_remaining_steps(run)
-    if not remaining_steps:
-        return False
-    current_step = remaining_steps[0]
-    # `hold_progress` tracks a check that must keep passing for a set time.
-    is_confirming = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
-    return is_confirming and all(map(_is_passive_step, remaining_steps))  # only checks and notifications remain
+    return next((run for run in list_runs_ahead(rollback) if not run.is_only_monitoring()), None)
 
 
 def describe_verification_blocker(environment: Environment) -> str:
     """Return "the rollback" until an active run has made all its changes, including turning off maintenance mode."""
     runs = Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES)
-    return "" if all(map(is_only_monitoring, runs)) else "the rollback"
-
-
-def list_remaining_steps(run: Rollback) -> list[Step]:
-    return [step for step in run.steps.order_by("position") if not step.is_finished]
-
-
-def _is_passive_step(step: Step) -> bool:
-    return step.kind == "check" or (
-        step.kind == "action" and step.state == StepState.PENDING and step.role in NOTIFICATION_ROLES
-    )
+    return "" if all(run.is_only_monitoring() for run in runs) else "the rollback"

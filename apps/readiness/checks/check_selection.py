@@ -13,7 +13,6 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import build_fingerprint
 from apps.rollbacks.planning import FOLLOW_UP_POSITION, PlannedStep, StepSpec, list_changing_steps, plan_step
-from apps.rollbacks.verification.provider_checks import is_provider_check
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 
@@ -103,7 +102,7 @@ def _plan_read(environment: Environment, step: CheckStep) -> StepSpec | None:
     }
     try:
         planned_step = PlannedStep(plan_step(environment, step, FOLLOW_UP_POSITION, values, []))
-        if is_provider_check(planned_step):
+        if planned_step.is_provider_check:
             provider = planned_step.provider
             # Each database query is audited under a user's name, and row counts need a run's baseline.
             needs_user_or_run = provider.list_queries(planned_step.check_call) or planned_step.compares_row_counts

@@ -33,7 +33,6 @@ from apps.rollbacks.planning import (
     may_refuse_proposal,
     switches_release,
 )
-from apps.rollbacks.verification.provider_checks import is_provider_check
 from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.text import join_names
@@ -248,7 +247,7 @@ def _find_query_precondition(plan: PlanPreview) -> StepSpec | None:
     """Return the first precondition that queries a database and whose failure would block a rollback proposal."""
     for spec in filter(may_refuse_proposal, list_preconditions(plan.steps)):
         planned_step = PlannedStep(spec)
-        if is_provider_check(planned_step) and planned_step.provider.list_queries(planned_step.check_call):
+        if planned_step.is_provider_check and planned_step.provider.list_queries(planned_step.check_call):
             return spec
     return None
 

@@ -18,7 +18,6 @@ from apps.rollbacks.planning.preconditions import prepare_provider_check
 from apps.rollbacks.planning.provider_state import PartObservation, StepObservations
 from apps.rollbacks.planning.read_policy import ReadPolicy
 from apps.rollbacks.progress.steps import replace_references
-from apps.rollbacks.verification.provider_checks import is_provider_check
 from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
 
@@ -92,7 +91,7 @@ def _iter_checks(
         planned_step = PlannedStep(spec)
         if planned_step.compares_row_counts:
             yield spec["position"], _predict_row_count_check
-        elif is_provider_check(planned_step):
+        elif planned_step.is_provider_check:
             yield spec["position"], _prepare_provider_check(planned_step, read_policy)
         else:
             yield spec["position"], partial(_predict_url_check, environment, spec["check"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle, recovery
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.environment_queue import is_only_monitoring, list_remaining_steps, list_runs_ahead
+from apps.rollbacks.environment_queue import list_runs_ahead
 from apps.rollbacks.lease.lease import revoke
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, RollbackGroup, Step
@@ -32,7 +32,7 @@ def try_admit(leased_run: LeasedRun) -> bool:
     """
     run = leased_run.rollback
     earlier_runs = list_runs_ahead(run)
-    if not all(map(is_only_monitoring, earlier_runs)):
+    if not all(run.is_only_monitoring() for run in earlier_runs):
         return False
     for earlier_run in earlier_runs:
         with leased_run.fenced():  # a transaction that fails if this worker has lost the run's lease
@@ -86,11 +86,11 @@ def supersede(earlier_run: Rollback, run: Rollback) -> bool:
     Return False, changing nothing, if the earlier run may still make changes.
     """
     earlier_run = lifecycle.lock(earlier_run)
-    if not is_only_monitoring(earlier_run):
+    if not earlier_run.is_only_monitoring():
         return False
     revoke(earlier_run)  # takes away its lease, so that its worker can no longer write
 
-    monitoring_step, *later_steps = list_remaining_steps(earlier_run)
+    monitoring_step, *later_steps = earlier_run.list_remaining_steps()
     progress_text = _describe_monitoring_progress(monitoring_step)
     message = f"Superseded by {run.reference}."
     transition_step(monitoring_step, StepState.SKIPPED, message=f"{message} {progress_text}")

@@ -128,7 +128,7 @@ def _is_final_violation(step: Step, verification: Verification) -> bool:
 
 def _get_poll_interval(leased_run: LeasedRun, position: int) -> float:
     planned_step = leased_run.planned_steps[position]
-    if provider_checks.is_provider_check(planned_step):
+    if planned_step.is_provider_check:
         return provider_checks.get_poll_seconds(planned_step)
     if leased_run.steps[position].kind == "action":
         return max(POLL_SECONDS, planned_step.provider.get_rollout_poll_seconds())
@@ -258,7 +258,7 @@ def _select_cause(verifications: Sequence[Verification]) -> ErrorCause | None:
 
 def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
     """Run a check step once, through its provider or against a URL."""
-    if provider_checks.is_provider_check(planned_step):
+    if planned_step.is_provider_check:
         return _run_provider_check_step(leased_run, planned_step, journal)
     with journal.capture():
         url_result = error_baseline.run_url_check(leased_run.rollback, planned_step.spec["check"])
@@ -315,7 +315,7 @@ def _get_timeout_start(leased_run: LeasedRun, position: int) -> datetime | None:
     Such a metric lags, so the timeout starts only once it has enough data from after the run's last change.
     """
     planned_step = leased_run.planned_steps[position]
-    if not provider_checks.is_provider_check(planned_step) or not measured_window.is_windowed(planned_step):
+    if not planned_step.is_provider_check or not measured_window.is_windowed(planned_step):
         return None
     changed_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
     return measured_window.get_first_reading_at(planned_step, changed_at) if changed_at else None

@@ -26,7 +26,7 @@ from apps.rollbacks.progress.steps import format_with_versions, list_readings
 from apps.rollbacks.states import StepState
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
-from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
+from apps.rollbacks.verification.provider_checks import run_provider_check
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import AttemptContext, CheckResult, ConnectionConfig, Observation, ObservedState
 
@@ -122,7 +122,7 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     """Read the current state from the provider or the checked URL. Call outside a transaction."""
     planned_steps = load_planned_steps(rollback)
     planned_step = planned_steps[step.position]
-    if step.kind == "check" and not is_provider_check(planned_step):
+    if step.kind == "check" and not planned_step.is_provider_check:
         return [_read_url_check(rollback, planned_step)]
     if step.kind not in {"action", "check"}:  # manual steps and approvals have no external state
         return []

@@ -15,6 +15,7 @@ from django.db.models.functions import Coalesce
 from django.urls import reverse
 
 from apps.accounts.permissions import filter_visible_to
+from apps.deployments.models import NOTIFICATION_ROLES
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.stored_types import (
     Finding,
@@ -210,6 +211,21 @@ class Rollback(OrganisationRow):
         """Whether a later run in the same environment is active or has sent a request. One query."""
         return not Rollback.objects.filter(pk=self.pk).latest_per_environment().exists()
 
+    def list_remaining_steps(self) -> list[Step]:
+        return [step for step in self.steps.order_by("position") if not step.is_finished]
+
+    def is_only_monitoring(self) -> bool:
+        """Return True if the run has made all its changes and is only confirming that a check keeps passing."""
+        is_stopping = self.pause_requested or self.cancel_requested or self.compensating
+        if self.state != RollbackState.RUNNING or is_stopping:
+            return False
+        remaining_steps = self.list_remaining_steps()
+        if not remaining_steps:
+            return False
+        current_step = remaining_steps[0]
+        is_confirming = current_step.state == StepState.RUNNING and bool(current_step.hold_progress)
+        return is_confirming and all(step.is_passive for step in remaining_steps)
+
 
 class Step(OrganisationRow):
     """The execution state of one step of the plan."""
@@ -264,6 +280,13 @@ class Step(OrganisationRow):
     def is_finished(self) -> bool:
         """Whether the run may move past this step: it is done, or it failed with `on_failure` set to "continue"."""
         return self.is_done or (self.state == StepState.FAILED and self.on_failure == "continue")
+
+    @property
+    def is_passive(self) -> bool:
+        """Whether the step is a check, or a notification that has not started."""
+        return self.kind == "check" or (
+            self.kind == "action" and self.state == StepState.PENDING and self.role in NOTIFICATION_ROLES
+        )
 
     @property
     def is_conclusive(self) -> bool:

@@ -69,6 +69,10 @@ class PlannedStep:
         return self.provider.action(self.spec["action"])
 
     @property
+    def is_provider_check(self) -> bool:
+        return self.kind == "check" and bool(self.spec.get("provider"))
+
+    @property
     def compares_row_counts(self) -> bool:
         """Whether this is a check that compares row counts with a baseline from before the run."""
         return bool(self.spec.get("check", {}).get("counts"))

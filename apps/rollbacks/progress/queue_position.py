@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from apps.rollbacks.environment_queue import is_only_monitoring, list_runs_ahead
+from apps.rollbacks.environment_queue import list_runs_ahead
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.forecast import estimate_recovery_at
 from apps.rollbacks.states import RollbackState
@@ -28,7 +28,7 @@ def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
     if not runs:
         return None
     # A run that has made all its changes and is only watching its checks can be cut short, so it does not block.
-    blocking_runs = [run for run in runs if not is_only_monitoring(run)]
+    blocking_runs = [run for run in runs if not run.is_only_monitoring()]
     run = blocking_runs[0] if blocking_runs else runs[0]
     # An empty `blocker` gives the best case, in which no freeze or worker outage delays that run.
     ends_at = estimate_recovery_at(run, run.steps.all(), now, blocker="")

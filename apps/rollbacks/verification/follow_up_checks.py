@@ -30,7 +30,7 @@ from apps.rollbacks.states import StageState
 from apps.rollbacks.transitions import record_run_event, transition_stage
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
-from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
+from apps.rollbacks.verification.provider_checks import run_provider_check
 from apps.timeline.audit_log import SYSTEM, DetailValue
 from apps.timeline.event_kinds import EventKind
 
@@ -120,7 +120,7 @@ def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime
     timeout_seconds = spec["gives_up_seconds"]
     must_pass_for_seconds = spec.get("holds_seconds", 0)
     grace_period = timedelta(seconds=timeout_seconds - must_pass_for_seconds)
-    if not is_provider_check(planned_step):
+    if not planned_step.is_provider_check:
         url_result = error_baseline.run_url_check(rollback, spec["check"])
         return CheckSample(name, url_result.passed, url_result.message, grace_period)
     try:

@@ -16,10 +16,6 @@ MAX_POLL_SECONDS = 30.0
 POLLS_PER_WINDOW = 30  # a five-minute metric changes slowly, and sources have rate limits
 
 
-def is_provider_check(planned_step: PlannedStep) -> bool:
-    return planned_step.kind == "check" and bool(planned_step.spec.get("provider"))
-
-
 def run_provider_check(
     planned_step: PlannedStep, access: ConnectionConfig, baseline: StepBaseline, since: datetime | None = None
 ) -> CheckResult:

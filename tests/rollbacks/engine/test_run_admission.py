@@ -36,7 +36,7 @@ def test_run_with_pending_changes_cannot_be_superseded(scenario: Scenario) -> No
     assert environment_queue.list_runs_ahead(rollback) == []
     scenario.outside.inject_fault(kind="reset_before", slug="vercel")
     scenario.run(rollback, until=lambda run: run.attempts.filter(state="ambiguous").exists())
-    assert not environment_queue.is_only_monitoring(rollback)
+    assert not rollback.is_only_monitoring()
     with pytest.raises(DatabaseError, match="can be superseded"):
         Rollback.objects.filter(pk=rollback.pk).update(state="superseded")
 
