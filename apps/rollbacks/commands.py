@@ -21,6 +21,13 @@ from apps.timeline.audit_log import System
 Subject = TypeVar("Subject", Rollback, RollbackGroup)
 
 
+def lock(subject: Subject) -> Subject:
+    """Lock a run, or a group and its members, until the transaction ends, and return a fresh instance."""
+    if isinstance(subject, RollbackGroup):
+        return coordinator.lock_group(subject.pk).group
+    return lifecycle.lock(subject)
+
+
 def submit_ballot(subject: Rollback | RollbackGroup, ballot: Ballot, *, by: Person) -> None:
     """Approve or reject a run or group. A vote on a group's run counts for the group, and needs the group's hash."""
     if isinstance(subject, RollbackGroup):

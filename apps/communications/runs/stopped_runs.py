@@ -38,9 +38,7 @@ from apps.paging.external_pagers import enqueue_trigger
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
-from apps.rollbacks import events
-from apps.rollbacks.groups import coordinator
-from apps.rollbacks.lifecycle import lock
+from apps.rollbacks import commands, events
 from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup
 from apps.rollbacks.planning import list_operator_roles
 from apps.rollbacks.states import FINAL_STATES, RollbackState
@@ -77,7 +75,7 @@ class Stoppage:
 
     def lock_if_stopped(self) -> bool:
         """Lock the run or the group, and return whether it still needs an operator."""
-        subject = coordinator.lock_group(self.group_status.group.pk).group if self.group_status else lock(self.runs[0])
+        subject = commands.lock(self.group_status.group if self.group_status else self.runs[0])
         return subject.state == RollbackState.NEEDS_OPERATOR
 
     def build_renderer(self) -> Renderer | None:

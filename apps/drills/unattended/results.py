@@ -25,8 +25,7 @@ from apps.incidents.impact import describe_breaches, get_firing_alerts
 from apps.playbooks.library import get_definition
 from apps.releases.identity import has_same_build
 from apps.releases.tracking import get_active_pin
-from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.interventions import abandon_stopped_run
+from apps.rollbacks.interventions import abandon_stopped_run, cancel_drill_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_changes, summarize
 from apps.rollbacks.planning import CACHE_ROLE, as_sentence, load_plan
@@ -109,7 +108,7 @@ def _stop_if_necessary(run: Rollback, *, is_overdue: bool) -> None:
     if not reason and is_overdue:
         reason = "The drill did not finish in time."
     if reason:
-        rollbacks.cancel(run, by=SYSTEM, reason=reason)
+        cancel_drill_run(run, reason)
     elif run.state == RollbackState.NEEDS_OPERATOR:
         abandon_stopped_run(run)  # no operator is watching, so undo its changes and end it
 

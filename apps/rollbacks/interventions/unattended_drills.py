@@ -1,4 +1,4 @@
-"""The decision that the portal makes in place of an operator when the run of an unattended drill stops."""
+"""The decisions that the portal makes in place of an operator for the run of an unattended drill."""
 
 from __future__ import annotations
 
@@ -12,6 +12,11 @@ from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM
 
 
+def cancel_drill_run(rollback: Rollback, reason: str) -> None:
+    """Cancel the run as the system. A drill's run is never in a group, so this bypasses `commands`."""
+    lifecycle.cancel(rollback, by=SYSTEM, reason=reason)
+
+
 @transaction.atomic
 def abandon_stopped_run(rollback: Rollback) -> None:
     """End a scheduled drill that has stopped for an operator, since none is watching. Idempotent."""
@@ -20,7 +25,7 @@ def abandon_stopped_run(rollback: Rollback) -> None:
     if rollback.state != RollbackState.NEEDS_OPERATOR or rollback.cancel_requested:
         return
     if rollback.compensating:  # it stopped while undoing its changes
-        lifecycle.cancel(rollback, by=SYSTEM, reason=f"The undo failed. {rollback.reason}")
+        cancel_drill_run(rollback, f"The undo failed. {rollback.reason}")
         return
     rollback.compensating = True  # undo its changes
     rollback.save(update_fields=["compensating"])
