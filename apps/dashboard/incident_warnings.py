@@ -15,8 +15,7 @@ from apps.incidents.page import DependencyStatus, list_failing_dependencies
 from apps.paging.status import PagingStatus, list_unacknowledged
 from apps.releases.still_running import StillRunningWarning
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import describe_ineffective
-from apps.rollbacks.views import list_still_running
+from apps.rollbacks.outcomes import describe_ineffective, list_still_running
 
 
 @dataclass
