@@ -13,9 +13,8 @@ from apps.deployments.freezes import (
     freeze_all,
     start_freeze,
 )
-from apps.deployments.models import REPEAT_INTERVALS, ScheduleInput
+from apps.deployments.models import REPEAT_INTERVALS, Freeze, ScheduleInput
 from apps.people.management import as_command_error
-from apps.rollbacks.blocked_runs import filter_blocked_by, list_freezable_runs
 from apps.rollbacks.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
 
@@ -61,6 +60,12 @@ class Command(BaseCommand):
             self.stdout.write(f"ID: {freeze.pk}")
             return
         self.stdout.write(f"{freeze.stops.capitalize()} for {format_scope(freeze)} are frozen.")
+        self._report_blocked_runs(freeze)
+
+    def _report_blocked_runs(self, freeze: Freeze) -> None:
+        # Imported late, so that the kill switch takes effect without waiting for the planner to load.
+        from apps.rollbacks.blocked_runs import filter_blocked_by, list_freezable_runs
+
         # Load the other connections to the frozen provider accounts, so that runs that use them are listed too.
         attach_shared_connections([freeze])
         for run in filter_blocked_by(freeze, list_freezable_runs(freeze.organisation_id)):
