@@ -34,7 +34,7 @@ class EventQuerySet(models.QuerySet["Event"]):
     def read_page_before(self, seq: int | None, size: int) -> tuple[list["Event"], int | None]:
         """Return the events before `seq` (or the latest), newest first, and the next page's cursor, if any."""
         earlier = self.filter(seq__lt=seq) if seq else self
-        events = list(earlier.order_by("-seq")[: size + 1])  # the extra row shows that there is a next page
+        events: list[Event] = list(earlier.order_by("-seq")[: size + 1])  # the extra row reveals a next page
         return events[:size], events[size - 1].seq if len(events) > size else None
 
 
