@@ -158,9 +158,7 @@ GROUP_CONTINUED = register_event_kind(
 )
 GROUP_PAUSE_REQUESTED = register_event_kind("rollback_group.pause_requested", "{actor} paused: {title}. {reason}")
 GROUP_RESUMED = register_event_kind("rollback_group.resumed", "{actor} resumed: {title}. {reason}")
-GROUP_CANCEL_REQUESTED = register_event_kind(
-    "rollback_group.cancel_requested", "{actor} cancelled: {title}. {reason}"
-)
+GROUP_CANCEL_REQUESTED = register_event_kind("rollback_group.cancel_requested", "{actor} cancelled: {title}. {reason}")
 GROUP_STATE_CHANGED = register_event_kind("rollback_group.state_changed", "{label}: {title}", verbose=True)
 GROUP_SUCCEEDED = register_event_kind("rollback_group.succeeded", "Succeeded: {title}")
 GROUP_FAILED = register_event_kind("rollback_group.failed", "Failed: {title}. {reason}")

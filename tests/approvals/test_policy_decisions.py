@@ -191,7 +191,12 @@ NO_APPROVAL_PLAYBOOK = SubjectPolicy("Derrimut rollback, revision 1", {"all_of":
 def test_restore_requires_cto_despite_p0_exemption(team: Any, production: Any) -> None:
     create_rule(team, "P0 starts at once", severities=["P0"], acknowledgement_roles=["cto"])
     create_rule(team, "Restores", impacts=["restore"], required_approvers={"all_of": ["cto"]})
-    at_p0 = {"kind": "rollback.start", "severity": "P0", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
+    at_p0 = {
+        "kind": "rollback.start",
+        "severity": "P0",
+        "environment": production,
+        "subject_policy": NO_APPROVAL_PLAYBOOK,
+    }
     plain_decision = evaluate_policy(team, **at_p0)
     assert (get_slots(plain_decision), plain_decision.acknowledgement_roles, plain_decision.required_permission) == (
         [],  # no approval slots
@@ -284,7 +289,7 @@ def test_production_restore_always_needs_approval(team: Any, production: Any) ->
 
 def test_privacy_rule_adds_to_destructive_requirement(team: Any, production: Any) -> None:
     create_missing_rules(team, [PERSONAL_DATA_RULE])
-    situation = {"kind": "rollback.start", "environment": production, "otherwise": NO_APPROVAL_PLAYBOOK}
+    situation = {"kind": "rollback.start", "environment": production, "subject_policy": NO_APPROVAL_PLAYBOOK}
     (default_slot,) = get_slots(evaluate_policy(team, **situation, impacts=["destructive"]))
     decision = evaluate_policy(team, **situation, impacts=["destructive", "privacy"])
     assert get_slots(decision) == [["security-specialist"], default_slot]
