@@ -280,7 +280,7 @@ class _PlaybookBuilder:
             if line in extractor.skipped_lines:  # it belongs to another playbook, or is only a heading
                 continue
             if line in problems_by_line:
-                self.report.mark_needs_decision(problems_by_line[line], *lines)
+                self.report.add_prompt(problems_by_line[line], *lines)
             elif classified.category is BlockCategory.BACKGROUND:  # joins the playbook's `background` if it fits
                 self.report.mark_kept(extractor.line_notes.get(line, "Imported as background."), *lines)
             elif classified.category in CATEGORY_DESCRIPTIONS:  # became a field of the playbook

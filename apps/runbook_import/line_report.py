@@ -74,6 +74,14 @@ class LineReport:
     def mark_needs_decision(self, text: str, *line_numbers: int) -> None:
         self.record(LineOutcome.DECISION, text, *line_numbers)
 
+    def add_prompt(self, text: str, *line_numbers: int) -> None:
+        """Mark lines as needing a decision. If another draft raised a different prompt for a line, report both."""
+        self.mark_needs_decision(text, *line_numbers)
+        for line in line_numbers:
+            entry = self.entries.get(line)
+            if entry and text not in entry.text:
+                self.entries[line] = replace(entry, text=f"{entry.text} For “{self.draft}”: {text}")
+
     def mark_kept(self, text: str, *line_numbers: int) -> None:
         self.record(LineOutcome.KEPT, text, *line_numbers)
 

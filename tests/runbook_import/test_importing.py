@@ -166,7 +166,6 @@ def test_approvals_are_imported_per_severity_and_procedure() -> None:
     assert {restore.approvals_for(severity).all_of for severity in ("P0", "P1", "P2")} == {("dba",)}
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="The report keeps only the first prompt for a line.")
 def test_approver_that_a_procedure_overrides_is_flagged() -> None:
     """The restore requires only the DBA, although the runbook also asks for the service owner at P1 and P2."""
     prompts = [entry.text for entry in import_seed("decision-tree").entries if entry.became is LineOutcome.DECISION]

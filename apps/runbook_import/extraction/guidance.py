@@ -20,6 +20,7 @@ from apps.runbook_import.outline.topics import NEGATION_RE, PROHIBITION_RE, ROLL
 from apps.runbook_import.text.blocks import Block, BlockKind
 from apps.runbook_import.text.measures import parse_due_fields, parse_trigger
 from apps.runbook_import.text.plain_text import block_to_text, cache_per_block, strip_markdown
+from rollback_portal.text import join_names
 
 MAX_BACKGROUND_LENGTH = MAX_TEXT_LENGTH - 200  # leaves room for the note about omitted text
 MAX_MESSAGE_INPUTS = 30
@@ -370,9 +371,13 @@ class GuidanceExtractor:
             rule = {"all_of": list(dict.fromkeys(roles))}
         self.fields["approvals"] = rule
         approvers = _list_approvers(rule)
+        omitted_by_line: dict[int, list[str]] = {}
         for role, line in self._mentioned_roles.items():
             if role not in approvers:
-                self.open_decisions[line] = f"The document asks for approval by {role}. The draft does not require it."
+                omitted_by_line.setdefault(line, []).append(role)
+        for line, omitted in omitted_by_line.items():
+            names = join_names(omitted)
+            self.open_decisions[line] = f"The document asks for approval by {names}. The draft does not require it."
 
     def _add(self, entry: _Entry, field_name: str, value: str | dict[str, Any]) -> None:
         """Append `value` to a list field of the playbook, unless it is a duplicate.
