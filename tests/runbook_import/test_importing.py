@@ -200,7 +200,6 @@ def test_checklists_keep_their_phase_and_deadlines() -> None:
     assert preparation.when == "before"
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="Checkboxes without a list marker are joined.")
 def test_checkboxes_without_list_marker_are_separate_items() -> None:
     (preparation,) = get_draft("plain-text", SEATING_REVERT_SLUG).checklists
     assert [item.text for item in preparation.items] == [

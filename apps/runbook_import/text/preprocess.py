@@ -32,6 +32,7 @@ KEYCAP_NUMBER_RE = re.compile(r"^(\s*)([0-9])\ufe0f?\u20e3\s*")
 FULLWIDTH_NUMBER_RE = re.compile(r"^(\s*)([\uff10-\uff19]{1,2}|[0-9]{1,2})[\uff0e\u3001\uff09\uff1a]\s*")
 CIRCLED_NUMBER_RE = re.compile(r"^(\s*)([\u2460-\u2473])\s*")
 BULLET_RE = re.compile(r"^(\s*)[•‣▪●◦・]\s*")
+BARE_CHECKBOX_RE = re.compile(r"^(\s*)(?=\[[ xX]\]\s+\S)")
 ADMONITION_RE = re.compile(
     r"^\s*(?::::?\s*\w*|!!!\s*\w+.*|\[\[_TOC_\]\]|\[TOC\]|\{%.*%\}|\{\{%.*%\}\}|\{\{<.*>\}\})\s*$"
 )
@@ -185,14 +186,14 @@ class _HtmlConverter:
         return _Line(text) if text.strip() else _Line("", LAYOUT_MESSAGE)
 
     def _normalise_list_marker(self, line: str) -> str:
-        """Replace a non-ASCII list marker, such as “①” or “•”, with its Markdown equivalent."""
+        """Replace a marker such as “①” or “•” with its Markdown equivalent, and make a bare checkbox a list item."""
         for pattern in (KEYCAP_NUMBER_RE, FULLWIDTH_NUMBER_RE, CIRCLED_NUMBER_RE):
             if match := pattern.match(line):
                 indentation, numeral = match.groups()
                 number = int(unicodedata.normalize("NFKC", numeral))
                 text = line[match.end() :]
                 return f"{indentation}{number}. {text}"
-        return BULLET_RE.sub(r"\1- ", line)
+        return BARE_CHECKBOX_RE.sub(r"\1- ", BULLET_RE.sub(r"\1- ", line))
 
     def _convert_tag(self, line_number: int, tag: re.Match[str]) -> str:
         """Return the Markdown for an HTML tag, and track open lists and `<details>` elements."""
