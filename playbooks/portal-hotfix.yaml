@@ -15,7 +15,7 @@ language: en-AU
 tags: [hotfix]
 links:
   - {title: Rollback, playbook: portal-rollback}
-  - Release process (13-02)
+  - Release process
 applies_to: {organisations: [motion-mavericks]}
 
 recovery:

@@ -13,12 +13,12 @@ drill_every_days: 90
 language: en-AU
 tags: [release, rollback]
 links:
-  - {title: Rollback outside a release window (13-05), playbook: portal-rollback}
-  - {title: Hotfix (13-05), playbook: portal-hotfix}
-  - {title: Disaster recovery (15-04), playbook: portal-disaster-recovery}
-  - Release checklist (18-01)
-  - Cutover plan (18-02)
-  - Post-mortem template (20-01)
+  - {title: Rollback outside a release window, playbook: portal-rollback}
+  - {title: Hotfix, playbook: portal-hotfix}
+  - {title: Disaster recovery, playbook: portal-disaster-recovery}
+  - Release checklist
+  - Cutover plan
+  - Post-mortem template
   - {title: Vercel Instant Rollback, url: "https://vercel.com/docs/instant-rollback"}
 contacts:
   - {name: Incident Commander, role: incident-commander, reason: leads the response and sets severity}
@@ -40,7 +40,7 @@ when_to_use:
   - A performance or SLO breach that lasts longer than 10 minutes.
   - A failed migration that compromises data integrity.
 when_not_to_use:
-  - The infrastructure is lost. Use disaster recovery (15-04).
+  - The infrastructure is lost. Use disaster recovery.
   - The release ran a destructive migration. Roll forward with a compensating migration instead.
 
 triggers:
@@ -219,7 +219,7 @@ checklists:
         due_minutes: 15
         verified_by: Roll back to the previous version  # the rollback closes the deploy gate
       - id: incident-review
-        text: Hold the incident review using template 20-01.
+        text: Hold the incident review using the post-mortem template.
         role: incident-commander
         due_business_days: 3
       - id: release-plan
@@ -235,4 +235,4 @@ checklists:
       - id: runbooks
         text: Add any missing runbooks or tests.
         role: reliability-partner
-documentation_tasks: [Change log (20-03)]
+documentation_tasks: [Change log]

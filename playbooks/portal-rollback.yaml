@@ -13,11 +13,11 @@ drill_every_days: 90
 language: en-AU
 tags: [rollback]
 links:
-  - {title: Rollback during a release window (18-04), playbook: portal-release-rollback}
+  - {title: Rollback during a release window, playbook: portal-release-rollback}
   - {title: Hotfix, playbook: portal-hotfix}
-  - {title: Disaster recovery (15-04), playbook: portal-disaster-recovery}
-  - Severity definitions (11-05)
-  - Post-mortem template (20-01)
+  - {title: Disaster recovery, playbook: portal-disaster-recovery}
+  - Severity definitions
+  - Post-mortem template
   - {title: Vercel Instant Rollback, url: "https://vercel.com/docs/instant-rollback"}
   - {title: Drizzle migrations, url: "https://orm.drizzle.team/docs/migrations"}
 contacts:
@@ -38,7 +38,7 @@ when_to_use:
   - Milestones, tasks, share links or notifications are significantly degraded.
   - A privacy bug, or data in the wrong region. Involve the Security Specialist.
 when_not_to_use:
-  - The infrastructure is lost. Use disaster recovery (15-04).
+  - The infrastructure is lost. Use disaster recovery.
 
 triggers:
   - {text: High error rate, signal: error_rate_percent, above: 1, for_minutes: 10, use: metrics.error_rate}
@@ -182,4 +182,4 @@ checklists:
       - {id: summary, text: Send the post-incident summary to all stakeholders., role: incident-commander, due_minutes: 1440}
       - {id: causes, text: "Update the root cause analysis, the backlog and the process.", role: reliability-partner, due_business_days: 5}
       - {id: release-plan, text: Review the release plan to prevent a recurrence., role: reliability-partner, due_business_days: 5}
-documentation_tasks: [Incident report, Change log, Post-mortem (20-01)]
+documentation_tasks: [Incident report, Change log, Post-mortem]
