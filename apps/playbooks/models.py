@@ -1,5 +1,6 @@
 """Models for playbooks and their revisions. A published revision is immutable, and a run keeps its revision."""
 
+from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
 from django.db import models
@@ -50,11 +51,20 @@ class Playbook(OrganisationRow):
         return self.name
 
 
+class ReportLine(NamedTuple):
+    """How the importer handled one line of a document. An empty `draft` slug means all drafts."""
+
+    line: int
+    outcome: str
+    text: str
+    draft: str
+
+
 class Document(OrganisationRow):
     """An imported runbook, stored without its secrets and linked to the drafts created from it.
 
     `import_report` is `{"lines": [{line, became, text, draft}], "left_out": [sentence], "questions": [{id, answer,
-    drafts}], "drafts": {…}}`; see `document_drafts` for the last. `choices` holds the author's `roles`, `answers` and
+    drafts}], "drafts": {…}}`; see `stored_drafts` for the last. `choices` holds the author's `roles`, `answers` and
     `discarded` drafts, and `corrections` maps the first line of a block to its reassignment.
     """
 
@@ -70,14 +80,20 @@ class Document(OrganisationRow):
         return self.name
 
     @property
+    def report_lines(self) -> list[ReportLine]:
+        return [
+            ReportLine(row["line"], row["became"], row["text"], row["draft"]) for row in self.import_report["lines"]
+        ]
+
+    @property
     def undecided_count(self) -> int:
         """The number of lines that need a manual decision."""
-        return sum(line["became"] == "decision" for line in self.import_report["lines"])
+        return sum(line.outcome == "decision" for line in self.report_lines)
 
     @property
     def converted_count(self) -> int:
         """The number of lines that became a step or a field."""
-        return sum(line["became"] in ("understood", "person") for line in self.import_report["lines"])
+        return sum(line.outcome in ("understood", "person") for line in self.report_lines)
 
 
 class Revision(OrganisationRow):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 
 from django.db import transaction
 
@@ -156,7 +156,7 @@ def list_block_lines(outline: Outline) -> set[int]:
 
 
 def count_line_outcomes(document: Document) -> dict[str, int]:
-    outcomes = [entry["became"] for entry in document.import_report["lines"]]
+    outcomes = [line.outcome for line in document.report_lines]
     return {str(outcome): outcomes.count(outcome) for outcome in LineOutcome}
 
 
@@ -339,12 +339,10 @@ def _find_unconfirmed(
 
 def _save(document: Document, choices: Choices, imported: ImportResult, *, by: Person) -> None:
     """Rebuild the draft playbooks, and store the author's choices and a report of how each source line was imported."""
-    drafts_by_line = stored_drafts.sync_drafts(document, imported, by=by)  # by first line number, as a string
+    drafts_by_line = stored_drafts.sync_drafts(document, imported, by=by)
+    slugs = {int(line): record["slug"] for line, record in drafts_by_line.items()}
     # A draft may be stored under another slug than the importer proposed.
-    stored_slug_by_proposed = {
-        definition.slug: drafts_by_line[str(first_line)]["slug"]
-        for first_line, definition in imported.definitions.items()
-    }
+    stored_slugs = {definition.slug: slugs[line] for line, definition in imported.definitions.items()}
     document.corrections = {str(line): correction for line, correction in choices.corrections.items()}
     document.choices = {
         "roles": {str(line): role for line, role in choices.roles.items()},
@@ -353,25 +351,28 @@ def _save(document: Document, choices: Choices, imported: ImportResult, *, by: P
     }
 
     questions = list_questions(document, imported.outline, viewer=None) if imported.outline else []
-    question_reports = []
     # An edited draft keeps its sections whatever the new choices are, so only an answer settles its question.
     diverged = {record["slug"] for record in drafts_by_line.values() if stored_drafts.has_diverged(record)}
     previous = document.import_report.get("unconfirmed", {})
     unconfirmed = {
         slug: previous[slug] for slug in diverged & previous.keys() if previous[slug]["id"] not in choices.answers
     }
-    for question in questions:
-        draft_slugs = [drafts_by_line[str(first_line)]["slug"] for first_line in question.draft_keys]
-        question_reports.append({"id": question.id, "answer": question.answer, "drafts": draft_slugs})
-    line_reports = []
-    for entry in imported.entries:
-        draft_slug = stored_slug_by_proposed.get(entry.draft, "")
-        line_reports.append({**asdict(entry), "draft": draft_slug})
     document.import_report = {
-        "lines": line_reports,
+        "lines": [
+            {
+                "line": entry.line,
+                "became": entry.outcome,
+                "text": entry.text,
+                "draft": stored_slugs.get(entry.draft, ""),
+            }
+            for entry in imported.entries
+        ],
         "left_out": list(imported.omissions),
         "drafts": drafts_by_line,
-        "questions": question_reports,
+        "questions": [
+            {"id": question.id, "answer": question.answer, "drafts": [slugs[line] for line in question.draft_keys]}
+            for question in questions
+        ],
         "unconfirmed": _find_unconfirmed(questions, drafts_by_line) | unconfirmed,
     }
     document.save(update_fields=["import_report", "corrections", "choices"])

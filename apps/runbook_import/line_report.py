@@ -27,7 +27,7 @@ class LineEntry:
     """The outcome of one line. `draft` is the slug of the draft that uses it, or empty if it applies to all."""
 
     line: int
-    became: LineOutcome
+    outcome: LineOutcome
     text: str
     draft: str = ""
 
@@ -55,7 +55,7 @@ class LineReport:
                 continue
 
             needs_review = outcome is LineOutcome.DECISION
-            already_needs_review = existing.became is LineOutcome.DECISION
+            already_needs_review = existing.outcome is LineOutcome.DECISION
             # One document can be imported as several draft playbooks.
             is_used_by_other_draft = self.draft and existing.draft and existing.draft != self.draft
             if needs_review and not already_needs_review:

@@ -165,9 +165,9 @@ def test_printout_for_connections_reimports_exactly(environments, rae) -> None:
     result = import_document(markdown)
     source = browser_for(rae).get(f"{REVISION_URL}/playbook.yaml").content.decode()
     assert [content_hash(draft) for draft in result.drafts] == [content_hash(parse(source))]
-    assert {entry.became for entry in result.entries} == {LineOutcome.UNDERSTOOD}
+    assert {entry.outcome for entry in result.entries} == {LineOutcome.UNDERSTOOD}
     edited = import_document(markdown.replace(b"--app shop-live", b"--app other"))
-    assert [entry.became for entry in edited.entries].count(LineOutcome.DECISION) == 1
+    assert [entry.outcome for entry in edited.entries].count(LineOutcome.DECISION) == 1
 
 
 def test_printout_hides_other_services_and_settings_from_a_scoped_user(environments, mavericks) -> None:
@@ -190,7 +190,7 @@ def test_printed_check_has_the_url_of_each_environment() -> None:
     markdown = to_markdown(definition, connections=[shop])
     assert "shop: Run `curl -sSi 'https://shop.example/it%27s/'`" in markdown
     assert "Public URL: _" not in markdown
-    assert {entry.became for entry in import_document(markdown.encode()).entries} == {LineOutcome.UNDERSTOOD}
+    assert {entry.outcome for entry in import_document(markdown.encode()).entries} == {LineOutcome.UNDERSTOOD}
 
     markdown = to_markdown(definition, connections=[shop, PrintedConnection("blog", "hosting", "heroku")])
     assert "blog: Run `curl -sSi '<public URL>/'`" in markdown

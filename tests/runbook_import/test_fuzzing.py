@@ -59,8 +59,7 @@ def test_no_sentence_is_lost(pieces: list[str], positions: list[int]) -> None:
     drafts = "".join(map(to_yaml, import_result.drafts))
     for entry in import_result.entries:
         for word in re.findall(r"operator\d+x", import_result.source.lines[entry.line - 1]):
-            # `became` is the line's outcome in the import report.
-            assert word in drafts or entry.became in (LineOutcome.KEPT, LineOutcome.DECISION), entry
+            assert word in drafts or entry.outcome in (LineOutcome.KEPT, LineOutcome.DECISION), entry
 
 
 UNSAFE_COMMAND_SOURCE = """

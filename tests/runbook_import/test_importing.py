@@ -168,7 +168,7 @@ def test_approvals_are_imported_per_severity_and_procedure() -> None:
 
 def test_approver_that_a_procedure_overrides_is_flagged() -> None:
     """The restore requires only the DBA, although the runbook also asks for the service owner at P1 and P2."""
-    prompts = [entry.text for entry in import_seed("decision-tree").entries if entry.became is LineOutcome.DECISION]
+    prompts = [entry.text for entry in import_seed("decision-tree").entries if entry.outcome is LineOutcome.DECISION]
     assert any("The draft does not require it." in prompt for prompt in prompts)
 
 
@@ -261,7 +261,7 @@ def test_decision_rules_are_assigned_to_their_procedures() -> None:
 def test_decision_row_that_cannot_be_evaluated_is_flagged() -> None:
     import_result = import_seed("generated-handbook")
     (entry,) = (entry for entry in import_result.entries if "cannot evaluate" in entry.text)
-    assert entry.became is LineOutcome.DECISION
+    assert entry.outcome is LineOutcome.DECISION
     assert "Door sensors disagree" in import_result.source.lines[entry.line - 1]
 
 
@@ -275,8 +275,10 @@ def test_playbook_pasted_from_web_page_keeps_phone_numbers() -> None:
 
 def test_unknown_approver_role_is_flagged_for_decision() -> None:
     text = "# Rollback\n\n## Who needs to approve\nThe CTO and the payments lead approve.\n\n## Steps\n1. Go back\n"
-    # Exactly one line has the outcome (`became`) “needs a decision”.
+    # Exactly one line has the outcome “needs a decision”.
     (entry,) = (
-        line_entry for line_entry in import_document(text.encode()).entries if line_entry.became is LineOutcome.DECISION
+        line_entry
+        for line_entry in import_document(text.encode()).entries
+        if line_entry.outcome is LineOutcome.DECISION
     )
     assert entry.text == "Unknown role “payments lead”. Set the required approvers manually."

@@ -301,7 +301,7 @@ def test_steps_beyond_the_limit_are_reported():
     result = read("# Rollback\n" + "1. Go back\n" * 201)
     assert len(result.drafts[0].steps) == 200
     assert "line 202" in result.omissions[0]
-    assert result.entries[-1].became == "kept"
+    assert result.entries[-1].outcome == "kept"
 
 
 TITLES = [

@@ -36,8 +36,7 @@ def test_printed_playbook_reimports_with_same_content(name: str) -> None:
     import_result = import_document(to_markdown(definition, origin="revision 7, published 18 August 2026").encode())
     assert import_result.outline is None
     assert [content_hash(draft) for draft in import_result.drafts] == [content_hash(definition)]
-    # `became` is each line's outcome in the import report.
-    assert {entry.became for entry in import_result.entries} == {LineOutcome.UNDERSTOOD}
+    assert {entry.outcome for entry in import_result.entries} == {LineOutcome.UNDERSTOOD}
 
 
 @pytest.mark.parametrize("name", PLAYBOOKS)
@@ -109,7 +108,7 @@ def test_edited_prose_lines_are_flagged() -> None:
     flagged_lines = [
         import_result.source.lines[entry.line - 1]
         for entry in import_result.entries
-        if entry.became is LineOutcome.DECISION
+        if entry.outcome is LineOutcome.DECISION
     ]
     assert flagged_lines == ["- Founder + Client Success Lead must approve, within 50 minutes."]
 

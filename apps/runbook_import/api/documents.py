@@ -175,7 +175,7 @@ class DocumentResponse(rest_api.ResponseSchema):
             questions=[DocumentQuestion.from_question(question) for question in questions],
             drafts=[DocumentDraft.from_stored_draft(stored) for stored in stored_drafts],
             discarded=[DocumentDiscardedDraft.model_validate(draft) for draft in discarded_drafts],
-            lines=document.import_report["lines"],
+            lines=[DocumentLine.from_row(line) for line in document.report_lines],
             left_out=document.import_report["left_out"],
             counts=lifecycle.count_line_outcomes(document),
             html_url=settings.BASE_URL + reverse("runbook_import:document", args=[document.pk]),

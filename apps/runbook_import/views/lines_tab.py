@@ -58,13 +58,13 @@ def build_line_rows(
     block_start_lines = lifecycle.list_block_lines(outline) if outline else set()
     revisions = {draft.revision.playbook.slug: draft.revision for draft in drafts}
     rows: list[LineRow] = []
-    for entry in document.import_report["lines"]:  # one entry per source line
-        line_number = entry["line"]
+    for entry in document.report_lines:
+        line_number = entry.line
         candidate = LineRow(
             line=line_number,
-            outcome=entry["became"],
-            text=entry["text"],
-            revision=revisions.get(entry["draft"]),
+            outcome=entry.outcome,
+            text=entry.text,
+            revision=revisions.get(entry.draft),
             starts_block=line_number in block_start_lines,
         )
         extends_previous_row = bool(rows) and _continues(rows[-1], candidate)  # such as a line with the same outcome
