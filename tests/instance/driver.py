@@ -6,8 +6,7 @@ import sys
 from pathlib import Path
 from signal import SIGINT, SIGKILL, SIGQUIT
 
-from rollback_portal.instance import keys as secret_keys
-from rollback_portal.instance import liveness, processes
+from rollback_portal.instance import keys, liveness, processes
 from rollback_portal.instance.children import ChildSpec
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases.servers import DatabaseServers
@@ -59,7 +58,7 @@ def start_monitored_stub(supervisor: Supervisor, data_paths: DataDir) -> dict[st
 
 def start_databases(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
     """Start the embedded Postgres and Valkey."""
-    servers = DatabaseServers(data_paths, secret_keys.load_or_create(data_paths.keys, databases=data_paths.databases))
+    servers = DatabaseServers(data_paths, keys.load_or_create(data_paths.keys, databases=data_paths.databases))
     servers.start(supervisor)
     return servers.get_urls()
 

@@ -11,11 +11,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.deployments.models import Service
-from apps.playbooks import lifecycle
 from apps.playbooks.file_format.parser import parse
+from apps.playbooks.lifecycle import discard, revise
 from apps.playbooks.models import Document, Revision
-from apps.runbook_import import lifecycle as document_import
-from apps.runbook_import import stored_drafts
+from apps.runbook_import import lifecycle, stored_drafts
 from apps.runbook_import.views.outline_tab import MAX_ROLE_SELECTS
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import ServiceFactory
@@ -27,7 +26,7 @@ WORKERS_QUESTION = f"section-{WORKERS}"
 
 @pytest.fixture
 def document(rae: Person) -> Document:
-    return document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
+    return lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
 
 
 def post_choices(person: Person, document: Document, **body: Any) -> Any:
@@ -52,7 +51,7 @@ def get_revisions(document: Document) -> dict[int, Revision]:
 
 def edit(revision: Revision, person: Person) -> Revision:
     content = revision.content.replace("Open the console", "Open the new console")
-    return lifecycle.revise(revision, by=person, content=content, edits=revision.edits)
+    return revise(revision, by=person, content=content, edits=revision.edits)
 
 
 def test_api_returns_questions_and_applies_answers(rae, document):
@@ -146,7 +145,7 @@ def test_discarded_draft_stays_discarded_until_it_is_restored(rae, document, pla
     if place == "page":
         post_form(rae, document, {"discard": CONSOLE})
     else:
-        lifecycle.discard(revision, by=rae)
+        discard(revision, by=rae)
     page = get_page(rae, document, tab="playbooks")
     assert [draft.key for draft in page.context["discarded_drafts"]] == [CONSOLE]
     post_choices(rae, document, answers={WORKERS_QUESTION: "shared"})
@@ -170,7 +169,7 @@ def test_edited_draft_shows_its_own_steps_and_is_never_changed(rae, document):
 
 def test_comment_added_to_a_draft_is_never_overwritten(rae, document):
     draft = get_revisions(document)[CONSOLE]
-    edited = lifecycle.revise(draft, by=rae, content=f"# Ask the DBA first.\n{draft.content}", edits=draft.edits)
+    edited = revise(draft, by=rae, content=f"# Ask the DBA first.\n{draft.content}", edits=draft.edits)
     body = post_choices(rae, document, answers={WORKERS_QUESTION: "shared"}).json()
     assert [draft["detached"] for draft in body["drafts"]] == [False, True]
     assert get_revisions(document)[CONSOLE].content == edited.content
@@ -179,7 +178,7 @@ def test_comment_added_to_a_draft_is_never_overwritten(rae, document):
 def test_first_choice_rebuilds_only_the_unedited_drafts_of_an_earlier_version(rae, document):
     revisions = get_revisions(document)
     old_content = revisions[HELM].content.replace("Announce the change", "Read by the old importer")
-    old = lifecycle.revise(revisions[HELM], by=rae, content=old_content, edits=0)
+    old = revise(revisions[HELM], by=rae, content=old_content, edits=0)
     edited = edit(revisions[CONSOLE], rae)
     # Earlier versions stored no questions, only these two fields, and keys that may differ.
     del document.import_report["questions"]
@@ -211,7 +210,7 @@ def test_reader_sees_no_controls(ivo, document):
 
 def test_queries_do_not_grow_with_the_number_of_drafts(rae, document):
     text = "# Shop\n" + "".join(f"## Service {n} rollback\n1. `helm rollback s{n}`\n" for n in range(8))
-    larger = document_import.create_from_upload(rae.organisation, by=rae, data=text.encode())
+    larger = lifecycle.create_from_upload(rae.organisation, by=rae, data=text.encode())
     assert larger.revisions.count() == 8
     client, counts = browser_for(rae), []
     for imported in (document, document, larger):  # the first request also fills caches
@@ -223,7 +222,7 @@ def test_queries_do_not_grow_with_the_number_of_drafts(rae, document):
 
 def test_long_outline_limits_its_selects_but_reaches_every_section(rae):
     headings = "".join(f"## Note {number}\n" for number in range(MAX_ROLE_SELECTS + 10))
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK + headings.encode())
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK + headings.encode())
     last_line = RUNBOOK.count(b"\n") + MAX_ROLE_SELECTS + 10
     html = get_page(rae, document).content.decode()
     assert 0 < html.count('<select id="role-') <= MAX_ROLE_SELECTS
@@ -235,13 +234,13 @@ def test_archived_service_is_neither_offered_nor_preselected(rae):
     service = ServiceFactory(organisation=rae.organisation, name="Laundry", slug="laundry")
     with constraints_disabled():
         Service.objects.filter(pk=service.pk).update(archived_at=timezone.now())
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
-    question = document_import.list_questions(document, document_import.get_outline(document), rae)[0]
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
+    question = lifecycle.list_questions(document, lifecycle.get_outline(document), rae)[0]
     assert "laundry" not in (question.answer, *question.options)
 
 
 def upload(person: Person, text: str) -> Document:
-    return document_import.create_from_upload(person.organisation, by=person, data=text.encode())
+    return lifecycle.create_from_upload(person.organisation, by=person, data=text.encode())
 
 
 def list_step_lines(body: dict[str, Any]) -> list[list[int]]:

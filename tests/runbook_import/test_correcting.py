@@ -5,14 +5,13 @@ from __future__ import annotations
 import pytest
 
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.playbooks import lifecycle
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_document
+from apps.playbooks.lifecycle import revise
 from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Document, Revision
-from apps.runbook_import import lifecycle as document_import
-from apps.runbook_import import stored_drafts
+from apps.runbook_import import lifecycle, stored_drafts
 from tests.playbooks.conftest import api_client_for, browser_for
 
 # Corrections refer to line numbers: the rollback steps are lines 5 to 7, and the “Data” heading is line 9.
@@ -32,12 +31,12 @@ TEXT = b"""# Shop rollback
 
 @pytest.fixture
 def document(rae) -> Document:
-    return document_import.create_from_upload(rae.organisation, by=rae, data=TEXT)
+    return lifecycle.create_from_upload(rae.organisation, by=rae, data=TEXT)
 
 
 def test_correction_reclassifies_line(rae, document):
     # Line 7 is the third step, “The shop sells bread.”
-    document_import.correct(document, by=rae, line=7, correction="background")
+    lifecycle.correct(document, by=rae, line=7, correction="background")
     document.refresh_from_db()
     draft = Revision.objects.get(document=document, playbook__slug="shop-rollback")
     assert "The shop sells bread." in parse(draft.content).background
@@ -46,7 +45,7 @@ def test_correction_reclassifies_line(rae, document):
         "Imported as background"
     )
     # "part" merges the line into the previous step.
-    document_import.correct(document, by=rae, line=7, correction="part")
+    lifecycle.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "The shop sells bread." not in parse(draft.content).background
     assert "{name: Open the shop, manual: The shop sells bread.}" in draft.content
@@ -98,7 +97,7 @@ RELEASED_CONVERSIONS = [
 @pytest.mark.parametrize(("key", "instruction", "parameters"), RELEASED_CONVERSIONS)
 def test_api_converts_steps_as_released_versions_did(rae, key, instruction, parameters):
     text = f"# Shop rollback\n\n1. Close the till\n2. {instruction}\n"
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=text.encode())
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text.encode())
     response = api_client_for(rae).post(
         f"/api/v1/playbooks/documents/{document.pk}/corrections",
         {"line": 4, "wish": key},
@@ -117,8 +116,8 @@ def test_api_converts_steps_as_released_versions_did(rae, key, instruction, para
 
 def test_covered_step_is_shown_and_can_be_kept(rae):
     text = b"# Shop rollback\n\n1. Run `git revert HEAD`\n2. Run `git push`\n"
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=text)
-    document_import.correct(document, by=rae, line=3, correction="code.revert_pull_request")
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text)
+    lifecycle.correct(document, by=rae, line=3, correction="code.revert_pull_request")
     assert len(parse(Revision.objects.get(document=document).content).steps) == 2
     url = f"/playbooks/documents/{document.pk}/"
     assert 'value="4 person"' in browser_for(rae).get(f"{url}?tab=playbooks").content.decode()
@@ -128,7 +127,7 @@ def test_covered_step_is_shown_and_can_be_kept(rae):
 
 def test_restoring_step_is_chosen_on_the_page(rae):
     text = b"# Database restore\n\n1. Rewind to 02:00\n2. Open the shop\n"
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=text)
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text)
     url = f"/playbooks/documents/{document.pk}/"
     assert 'value="restore_step-1=3"' in browser_for(rae).get(url).content.decode()
     assert browser_for(rae).post(f"{url}choices/", {"answers": "restore_step-1=3"}).status_code == 302
@@ -140,20 +139,20 @@ def test_restoring_step_is_chosen_on_the_page(rae):
 
 def test_toggling_procedure_heading_adds_or_removes_draft(rae, document):
     # Line 9 is the “Data” heading: first treat it as a separate procedure, then as background.
-    corrected = document_import.correct(document, by=rae, line=9, correction="procedure")
+    corrected = lifecycle.correct(document, by=rae, line=9, correction="procedure")
     assert sorted(stored_drafts.get_draft_keys(corrected).values()) == [3, 9]
     assert document.revisions.count() == 2
-    document_import.correct(document, by=rae, line=9, correction="background")
+    lifecycle.correct(document, by=rae, line=9, correction="background")
     assert [revision.playbook.slug for revision in stored_drafts.list_drafts(document)] == ["shop-rollback"]
 
 
 def test_correction_never_overwrites_editor_changes(rae, document):
     draft = Revision.objects.get(document=document)
     edited_text = draft.content.replace("Open the shop", "Open the shop and look")
-    lifecycle.revise(draft, by=rae, content=edited_text, edits=draft.edits)
+    revise(draft, by=rae, content=edited_text, edits=draft.edits)
     with pytest.raises(ApplicationError, match="has changed since the import"):
         # The correction "out" leaves a line out of the draft.
-        document_import.correct(document, by=rae, line=7, correction="out")
+        lifecycle.correct(document, by=rae, line=7, correction="out")
     draft.refresh_from_db()
     assert draft.content == edited_text
 
@@ -161,9 +160,9 @@ def test_correction_never_overwrites_editor_changes(rae, document):
 def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, document):
     with pytest.raises(ForbiddenError):
         # Ivo can only read playbooks. The correction "out" leaves a line out of the draft.
-        document_import.correct(document, by=ivo, line=7, correction="out")
+        lifecycle.correct(document, by=ivo, line=7, correction="out")
     with pytest.raises(InvalidInputError, match="Nothing was changed"):
-        document_import.correct(document, by=rae, line=7, correction="hosting.destroy")
+        lifecycle.correct(document, by=rae, line=7, correction="hosting.destroy")
     # The form expects "<line> <correction>". No block starts at line 8, and line 7 has no command to replace.
     for correction in ("", "7", "x step", "99999999 step", "7 step step", "8 step", "7 cache.flush"):
         assert (
@@ -193,10 +192,10 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
 
 
 def test_last_step_cannot_be_removed(rae):
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=b"# Way back\n\n1. Go back\n")
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=b"# Way back\n\n1. Go back\n")
     with pytest.raises(InvalidInputError, match="No playbook would be left"):
         # Line 3 is the only step, and "out" would leave it out.
-        document_import.correct(document, by=rae, line=3, correction="out")
+        lifecycle.correct(document, by=rae, line=3, correction="out")
 
 
 def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
@@ -204,7 +203,7 @@ def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
     trains = b"# Rollback procedure\n\n1. Stop the trains.\n2. Put the old timetable back.\n"
     bakery = b"# Rollback procedure\n\n1. Close the till.\n2. Print the old price list.\n"
     revisions = [
-        stored_drafts.list_drafts(document_import.create_from_upload(rae.organisation, by=rae, data=content))[0]
+        stored_drafts.list_drafts(lifecycle.create_from_upload(rae.organisation, by=rae, data=content))[0]
         for content in (trains, bakery, trains + b"3. Tell the stations.\n")
     ]
     assert [(revision.playbook.slug, revision.number) for revision in revisions] == [
@@ -221,4 +220,4 @@ def test_legacy_import_is_viewable_but_rejects_corrections(rae, document):
     assert "imported by an older version" in html
     assert "Delete the keys of the cache" in html
     with pytest.raises(ApplicationError, match="import it again"):
-        document_import.correct(document, by=rae, line=7, correction="out")
+        lifecycle.correct(document, by=rae, line=7, correction="out")

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from apps.playbooks import lifecycle
-from apps.playbooks.lifecycle import publication
+from apps.playbooks.lifecycle import publication, revise
 from apps.playbooks.models import Revision
-from apps.runbook_import import lifecycle as document_import
+from apps.runbook_import import lifecycle
 from apps.runbook_import.lifecycle import ChoiceChanges
 from apps.runbook_import.outline.choices import IN_ORDER, QuestionKind
 from apps.runbook_import.outline.roles import Role
@@ -26,15 +25,15 @@ LAST_RESORT_LINE = 6  # in both documents
 
 
 def upload(person, text):
-    return document_import.create_from_upload(person.organisation, by=person, data=text.encode())
+    return lifecycle.create_from_upload(person.organisation, by=person, data=text.encode())
 
 
 def choose(person, document, **changes):
-    return document_import.choose(document, by=person, changes=ChoiceChanges(**changes))
+    return lifecycle.choose(document, by=person, changes=ChoiceChanges(**changes))
 
 
 def list_joined_questions(document):
-    questions = document_import.get_outline(document).questions
+    questions = lifecycle.get_outline(document).questions
     return [question for question in questions if question.kind is QuestionKind.JOINED_SECTIONS]
 
 
@@ -44,7 +43,7 @@ def list_warnings(revision):
 
 
 def edit(revision, person):
-    return lifecycle.revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
+    return revise(revision, by=person, content=f"# Edited.\n{revision.content}", edits=revision.edits)
 
 
 @pytest.mark.parametrize(
@@ -81,9 +80,7 @@ def test_section_is_left_out_or_separated_in_the_question(rae, text, role, wipes
     assert QuestionKind.JOINED_SECTIONS not in page.context["default_answers"]
     browser_for(rae).post(f"{url}choices/", {f"role-{LAST_RESORT_LINE}": role})
     document.refresh_from_db()
-    drafts = [
-        "\n".join(step.markdown for step in draft.steps) for draft in document_import.get_outline(document).drafts
-    ]
+    drafts = ["\n".join(step.markdown for step in draft.steps) for draft in lifecycle.get_outline(document).drafts]
     assert [WIPE in draft for draft in drafts] == wipes
     assert ("rollout undo" in drafts[0], "get pods" in drafts[0]) == (True, text is BOLD)
 

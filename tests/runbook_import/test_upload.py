@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 
-from apps.playbooks import lifecycle
+from apps.playbooks.lifecycle import create_draft
 from apps.playbooks.models import Document, Playbook, Revision
-from apps.runbook_import import lifecycle as document_import
-from apps.runbook_import import stored_drafts
+from apps.runbook_import import lifecycle, stored_drafts
 from apps.timeline.models import Event
 from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
@@ -44,7 +43,7 @@ def test_api_import_returns_drafts_and_line_report(rae):
 
 def test_original_document_is_returned_unchanged(rae, mallory):
     for path in SEEDS.values():
-        document = document_import.create_from_upload(rae.organisation, by=rae, data=path.read_bytes())
+        document = lifecycle.create_from_upload(rae.organisation, by=rae, data=path.read_bytes())
         url = f"/playbooks/documents/{document.pk}/original/"
         assert browser_for(rae).get(url).content == path.read_bytes()
     # Mallory belongs to another organisation.
@@ -54,10 +53,10 @@ def test_original_document_is_returned_unchanged(rae, mallory):
 def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
     # A hand-written playbook already has one of the document's slugs, so the import appends "-2".
     existing_text = MINIMAL_PLAYBOOK.replace("portal-release-rollback", "ledger-database-restore")
-    lifecycle.create_draft(rae.organisation, by=rae, content=existing_text)
+    create_draft(rae.organisation, by=rae, content=existing_text)
     # The second import creates revision 2 of the playbooks from the first.
     for number in (1, 2):
-        document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
+        document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
         revision_numbers = {revision.playbook.slug: revision.number for revision in stored_drafts.list_drafts(document)}
         assert revision_numbers["loans-api-rollback"] == number
         assert revision_numbers["ledger-database-restore-2"] == number
@@ -88,7 +87,7 @@ def test_very_large_api_upload_names_the_document_limit(rae):
 def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallory):
     assert post_markdown(api_client_for(ivo)).status_code == 403
     assert browser_for(ivo).get("/playbooks/documents/new/").status_code == 403
-    document = document_import.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
+    document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
     url = f"/playbooks/documents/{document.pk}/"
     # Editor, read-only user, stakeholder without access, and a user of another organisation.
     statuses = {person: browser_for(person).get(url).status_code for person in (rae, ivo, sam, mallory)}

@@ -15,8 +15,7 @@ from apps.accounts.models import Person
 from apps.playbooks import permissions
 from apps.playbooks.api import get_revision_url
 from apps.playbooks.models import Document
-from apps.runbook_import import lifecycle
-from apps.runbook_import import stored_drafts as document_drafts
+from apps.runbook_import import lifecycle, stored_drafts
 from apps.runbook_import.extraction.steps import DraftStep
 from apps.runbook_import.outline.choices import ImportQuestion, QuestionKind
 from apps.runbook_import.outline.roles import Role
@@ -167,13 +166,13 @@ class DocumentResponse(rest_api.ResponseSchema):
         outline = lifecycle.get_outline(document)
         sections = outline.root.walk() if outline else []
         questions = lifecycle.list_questions(document, outline, viewer) if outline else []
-        stored_drafts = document_drafts.list_stored_drafts(document, outline)
+        drafts = stored_drafts.list_stored_drafts(document, outline)
         discarded_drafts = outline.discarded_drafts if outline else []
         return cls.from_row(
             document,
             outline=[DocumentSection.from_section(section) for section in sections],
             questions=[DocumentQuestion.from_question(question) for question in questions],
-            drafts=[DocumentDraft.from_stored_draft(stored) for stored in stored_drafts],
+            drafts=[DocumentDraft.from_stored_draft(stored) for stored in drafts],
             discarded=[DocumentDiscardedDraft.model_validate(draft) for draft in discarded_drafts],
             lines=[DocumentLine.from_row(line) for line in document.report_lines],
             left_out=document.import_report["left_out"],

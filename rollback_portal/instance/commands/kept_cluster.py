@@ -9,8 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from rollback_portal.instance import children, environment, preparation, privileges
-from rollback_portal.instance import keys as secret_keys
+from rollback_portal.instance import children, environment, keys, preparation, privileges
 from rollback_portal.instance.children import ChildSpec
 from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.databases.servers import DatabaseServers, delete_socket_dir
@@ -61,7 +60,7 @@ def _copy_cached_cluster(cached_cluster: Path, data_dir: DataDir) -> dict[str, s
     database_dir = privileges.ensure_database_dir(data_dir.databases, database_user)
     _copy_tree(cached_cluster / "postgres", database_dir / "postgres")
     shutil.copy(cached_cluster / "keys", data_dir.keys)
-    return secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+    return keys.load_or_create(data_dir.keys, databases=data_dir.databases)
 
 
 def _prune_cache() -> None:
@@ -99,7 +98,7 @@ def _build_cached_cluster(cached_cluster: Path) -> None:
 
 
 def _migrate(data_dir: DataDir) -> None:
-    secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+    secrets = keys.load_or_create(data_dir.keys, databases=data_dir.databases)
     databases = DatabaseServers(data_dir, secrets, throwaway=True)
     with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)

@@ -6,8 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.distribution import format_command
-from rollback_portal.instance import children, environment, ports, preparation, processes, readiness, run_mode
-from rollback_portal.instance import keys as secret_keys
+from rollback_portal.instance import children, environment, keys, ports, preparation, processes, readiness, run_mode
 from rollback_portal.instance.commands.options import Options
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import external_servers, servers
@@ -101,7 +100,7 @@ class Startup:
         self._started_at = time.monotonic()
         self._listen_address = ListenAddress(options.host, options.port, options.mode)
         self._is_demo = options.mode == "demo"
-        secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+        secrets = keys.load_or_create(data_dir.keys, databases=data_dir.databases)
         self._servers = DatabaseServers(data_dir, secrets)
         self._env = {**os.environ, **environment.build_instance_env(data_dir, self._listen_address, secrets)}
 

@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from rollback_portal.distribution import VERSION, format_command
-from rollback_portal.instance import children, environment, preparation, processes, restore, run_mode
-from rollback_portal.instance import keys as secret_keys
+from rollback_portal.instance import children, environment, keys, preparation, processes, restore, run_mode
 from rollback_portal.instance.commands import management_commands
 from rollback_portal.instance.commands.foreground import run_in_foreground
 from rollback_portal.instance.commands.options import resolve_data_dir
@@ -196,7 +195,7 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
     is_option = command_name.startswith("-")  # a bare option is not a command, so it needs no schema update
     if command_name == "restore":
         restore.import_secrets(data_dir, arguments)
-    secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+    secrets = keys.load_or_create(data_dir.keys, databases=data_dir.databases)
     databases = DatabaseServers(data_dir, secrets)
     try:
         with Supervisor(data_dir) as supervisor:

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from itertools import product
 from pathlib import Path
 
-from rollback_portal.runner.compose import files as compose_files
+from rollback_portal.runner.compose import files
 from rollback_portal.runner.compose.images import Image, ImageName, shorten_id
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.variables import ImageVariable, VariableFinder
@@ -36,14 +36,14 @@ class Hold:
     def read(cls, project: Project) -> Hold:
         """Read the block that pins images from the project's override file. Without one, `services` is empty."""
         path = project.list_files().override
-        text = compose_files.read_file(path) or ""
+        text = files.read_file(path) or ""
         written_at = datetime.fromtimestamp(path.stat().st_mtime, UTC).isoformat() if text else ""
         return cls(
             path,
-            services=compose_files.list_held_services(text),
-            team_text=compose_files.remove_hold(text),  # the rest of the file, which the user's team wrote
+            services=files.list_held_services(text),
+            team_text=files.remove_hold(text),  # the rest of the file, which the user's team wrote
             written_at=written_at,
-            replaced_images=compose_files.list_replaced_images(text),
+            replaced_images=files.list_replaced_images(text),
         )
 
     def list_blocked_images(
@@ -72,7 +72,7 @@ class Hold:
     def lift_command(self) -> str:
         path = shlex.quote(str(self.path))
         if self.team_text:
-            return f"sed -i '/^{compose_files.HOLD_START}/,/^{compose_files.HOLD_END}/d' {path}"
+            return f"sed -i '/^{files.HOLD_START}/,/^{files.HOLD_END}/d' {path}"
         return f"rm {path}"
 
     def describe_lifting(self) -> str:
@@ -120,16 +120,16 @@ class Edits:
 
     def build_files(self) -> dict[Path, str | None]:
         """Return the new text of each file that changes, or None for a file that is deleted."""
-        files: dict[Path, str | None] = {}
+        texts: dict[Path, str | None] = {}
         for name, value in self.variables.items():
             for path in self.variable_files[name]:
-                text = files.get(path) or compose_files.read_file(path) or ""
-                files[path] = compose_files.set_variable(text, name, value)
+                text = texts.get(path) or files.read_file(path) or ""
+                texts[path] = files.set_variable(text, name, value)
         adds_or_removes_image_pins = self.held_images or self.hold.services
         if adds_or_removes_image_pins:
             override_path = self.hold.path
-            files[override_path] = self._build_override_text() or None  # delete the file if nothing is left in it
-        return {path: text for path, text in files.items() if text != compose_files.read_file(path)}
+            texts[override_path] = self._build_override_text() or None  # delete the file if nothing is left in it
+        return {path: text for path, text in texts.items() if text != files.read_file(path)}
 
     def preview(self) -> ProjectConfig:
         """Return the configuration after the edits."""
@@ -150,15 +150,15 @@ class Edits:
         originals: dict[Path, str | None] = {}
         try:
             for path, text in self.build_files().items():
-                original = compose_files.read_file(path)
-                compose_files.write_file(path, text)
+                original = files.read_file(path)
+                files.write_file(path, text)
                 originals[path] = original
             edited_config = self.project.read_config()
             if unresolved := self.list_unresolved(edited_config):
                 raise JobRejectedError(f"Compose ignored the edited files for {', '.join(unresolved)}.")
         except (OSError, JobRejectedError) as error:
             for path, original in originals.items():
-                compose_files.write_file(path, original)
+                files.write_file(path, original)
             raise JobRejectedError(f"Could not update the project's files. {error}") from None
 
     def apply_tags(self) -> str:
@@ -171,7 +171,7 @@ class Edits:
 
     def _build_override_text(self) -> str:
         text = self.hold.team_text
-        return compose_files.add_hold(text, self.held_images, self.replaced_images) if self.held_images else text
+        return files.add_hold(text, self.held_images, self.replaced_images) if self.held_images else text
 
 
 def plan_edits(
@@ -259,8 +259,8 @@ def _plan_variables(
             break
 
     # If the hold's file is not writable either, the env file is still tried, so that the error names it.
-    is_writable = all(compose_files.is_writable(path) for paths in variable_files.values() for path in paths)
-    if not variables or (not is_writable and compose_files.is_writable(edits.hold.path)):
+    is_writable = all(files.is_writable(path) for paths in variable_files.values() for path in paths)
+    if not variables or (not is_writable and files.is_writable(edits.hold.path)):
         return config
     # A variable may be shared, so check that setting it does not also change other services.
     edited_config = edits.project.preview_config(edits.hold.team_text, variables)

@@ -17,7 +17,7 @@ from rollback_portal.runner.installer.host import Host
 DEPLOY_USER_ID = 54321
 EDIT_AS_RUNNER = """
 import os, pathlib, subprocess, sys
-from rollback_portal.runner.compose import files as compose_files
+from rollback_portal.runner.compose import files
 from rollback_portal.runner.system import service_user
 
 service_user.switch_user(54322, 54322, keep_file_access=True)
@@ -27,8 +27,8 @@ with service_user.limit_file_access("script"):
     assert not os.access(sys.argv[1], os.R_OK)
     assert subprocess.run(["/bin/cat", sys.argv[1]]).returncode == 1
 for path in map(pathlib.Path, sys.argv[1:]):
-    assert compose_files.is_writable(path)
-    compose_files.write_file(path, "TAG=v1")
+    assert files.is_writable(path)
+    files.write_file(path, "TAG=v1")
     assert subprocess.check_output(["/bin/cat", path]) == b"TAG=v1"
 """
 
