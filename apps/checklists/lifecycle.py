@@ -21,6 +21,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, System, record_event
+from rollback_portal.text import format_count
 
 MAX_ITEM_LENGTH = 500  # characters of item text
 MAX_NOTE_LENGTH = 4000  # characters, for notes and evidence
@@ -63,7 +64,7 @@ def create_checklist(
         )
         for position, item in enumerate(items, start=1)
     )
-    count_text = "1 item" if len(items) == 1 else f"{len(items)} items"
+    count_text = format_count(len(items), "item")
     record_event(events.CHECKLIST_OPENED, checklist, by=by, incident=incident, title=title, count=count_text)
     return checklist
 

@@ -16,6 +16,7 @@ from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.destructive_steps import is_data_restore
 from apps.playbooks.linter.findings import ERROR, WARNING, Finding, error, warning
 from apps.playbooks.yaml_text.nodes import join_path
+from rollback_portal.text import pluralise
 
 CADENCE_PLACEHOLDER = "{playbook.update_cadence_minutes}"
 
@@ -251,8 +252,8 @@ def check_unfilled_blanks(definition: Definition, catalogue: Catalogue) -> Itera
         probable_blanks = dict.fromkeys(match[0] for match in BLANK_RE.finditer(text))
         if probable_blanks:
             blank_list = ", ".join(f"“{blank}”" for blank in probable_blanks)
-            verdict = "looks like a blank" if len(probable_blanks) == 1 else "look like blanks"
-            message = f"{blank_list} {verdict} to fill in."
+            predicate = pluralise(len(probable_blanks), "looks like a blank", "look like blanks")
+            message = f"{blank_list} {predicate} to fill in."
             advice = "Enter the actual value, or use a placeholder such as {incident.title}."
             yield warning("looks_unresolved", path, message, advice)
 

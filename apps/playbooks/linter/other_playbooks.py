@@ -24,6 +24,7 @@ from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.findings import Finding, warning
 from apps.playbooks.matrix.matrix import rules_overlap, services_overlap
 from rollback_portal.sdk.contract import Risk
+from rollback_portal.text import format_count
 
 FOLLOW_UP_TASK_PATTERNS = {
     "post-mortem": re.compile(r"\b(?:post-?\s?mortem|incident review|retrospective)\b", re.IGNORECASE),
@@ -247,8 +248,7 @@ def _identify_task(text: str) -> str:
 def _format_deadline(item: ChecklistItem) -> str:
     """Return the item's deadline as text, or "" if it has none."""
     if item.due_business_days:
-        unit = "business days" if item.due_business_days > 1 else "business day"
-        return f"{item.due_business_days} {unit}"
+        return format_count(item.due_business_days, "business day")
     if not item.due_minutes:
         return ""
     is_whole_hours = item.due_minutes % 60 == 0

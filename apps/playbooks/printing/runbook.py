@@ -34,6 +34,7 @@ from apps.playbooks.matrix.wording import format_percent_range
 from apps.playbooks.printing.fallbacks import PrintedConnection, dump_connections, format_fallbacks
 from apps.playbooks.printing.manual_instructions import format_manual_instruction
 from apps.playbooks.printing.markdown import fence_code
+from rollback_portal.text import format_count
 
 EVIDENCE_MESSAGE = "Record evidence of the result."
 SOURCE_FENCE_INFO = "yaml playbook"  # marks the embedded YAML for re-import
@@ -264,10 +265,7 @@ def _format_base_url(url: str) -> str:
 
 
 def _format_minutes(amount: int | None) -> str:
-    if amount is None:
-        return ""
-    unit = "minute" if amount == 1 else "minutes"
-    return f"{amount} {unit}"
+    return "" if amount is None else format_count(amount, "minute")
 
 
 def _render_section(title: str, entries: Iterable[str], *, checkboxes: bool = False) -> Iterator[str]:

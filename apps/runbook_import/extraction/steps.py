@@ -43,6 +43,7 @@ from apps.runbook_import.outline.topics import (
 )
 from apps.runbook_import.text.blocks import ALTERNATIVE_COMMENT_RE, Block, BlockKind
 from apps.runbook_import.text.plain_text import LEADING_SYMBOLS_RE
+from rollback_portal.text import format_count
 
 DEFAULT_NAME = "Follow the instructions"
 MAX_CHUNK_LENGTH = 9_000  # leaves room for escaped braces
@@ -378,8 +379,7 @@ def _derive_name_from_code(text: str) -> str:
     other_commands = [line for line in commands[1:] if is_command(line)]
     if not other_commands:
         return name
-    noun = "command" if len(other_commands) == 1 else "commands"
-    return f"{name} and {len(other_commands)} more {noun}"
+    return f"{name} and {format_count(len(other_commands), 'more command')}"
 
 
 def _get_first_paragraph(text: str) -> str:

@@ -30,6 +30,7 @@ from apps.runbook_import.outline.siblings import (
     recovers,
 )
 from apps.runbook_import.outline.topics import CONDITIONAL_RE, FALLBACK_RE, LAST_RESORT_RE, PREPARATION_RE
+from rollback_portal.text import join_names
 
 NESTED_ROLES = frozenset({Role.BACKGROUND, Role.WHEN_NOT, Role.PROHIBITIONS, Role.CONTACTS, Role.MESSAGES})
 OVERVIEW_ROLES = frozenset({Role.CRITERIA, Role.WHEN_NOT, Role.APPROVERS})  # guidance that an overview may contain
@@ -402,10 +403,5 @@ class _RoleAssigner:
 
 def list_titles(titles: Sequence[str]) -> str:
     """Return quoted titles as an enumeration, shortened if there are many."""
-    quoted = [f"“{title}”" for title in titles]
-    if len(quoted) > MAX_LISTED_TITLES:
-        named = quoted[: MAX_LISTED_TITLES - 1]
-        omitted_count = len(quoted) - len(named)
-        quoted = [*named, f"{omitted_count} more"]
-    *leading, last = quoted
-    return f"{', '.join(leading)} and {last}" if leading else last
+    limit = MAX_LISTED_TITLES - 1 if len(titles) > MAX_LISTED_TITLES else None
+    return join_names((f"“{title}”" for title in titles), limit=limit)

@@ -13,8 +13,9 @@ from rollback_portal.client.exit_codes import EXIT_CONFLICT, EXIT_NEGATIVE, EXIT
 from rollback_portal.client.playbooks import state
 from rollback_portal.client.playbooks.file_set import FileSet, get_organisation, load_file_set
 from rollback_portal.client.playbooks.files import hash_text
-from rollback_portal.client.playbooks.report import Diagnostic, Report, format_count, summarise
+from rollback_portal.client.playbooks.report import Diagnostic, Report, summarise
 from rollback_portal.client.playbooks.resources import FileEntry
+from rollback_portal.text import format_count
 
 MAX_PUSH_ATTEMPTS = 3
 REASON_RE = re.compile(r"([a-z0-9_]{1,60})=(.+)", re.DOTALL)

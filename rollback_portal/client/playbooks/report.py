@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from rollback_portal.client.terminal import sanitise
+from rollback_portal.text import format_count
 
 MESSAGE_ESCAPES = str.maketrans({"%": "%25", "\r": "%0D", "\n": "%0A"})
 PROPERTY_ESCAPES = MESSAGE_ESCAPES | str.maketrans({":": "%3A", ",": "%2C"})
@@ -69,7 +70,3 @@ def summarise(statuses: Iterable[str]) -> str:
             breakdown.append(f"{count} {status}")
     total = format_count(counts.total(), "playbook")
     return f"{total}: {', '.join(breakdown)}."
-
-
-def format_count(count: int, noun: str) -> str:
-    return f"{count} {noun}{'' if count == 1 else 's'}"

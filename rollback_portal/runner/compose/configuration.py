@@ -57,7 +57,7 @@ def list_differences(before: ServiceValues, after: ServiceValues) -> list[Differ
     ]
 
 
-def join_names(differences: Collection[Difference]) -> str:
+def format_variable_names(differences: Collection[Difference]) -> str:
     """Return the variables' names for a message."""
     return ", ".join(sorted({difference.name for difference in differences}))
 

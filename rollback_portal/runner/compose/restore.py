@@ -15,7 +15,7 @@ from rollback_portal.runner.compose.configuration import (
     ConfigurationStore,
     Difference,
     create_private_file,
-    join_names,
+    format_variable_names,
     list_configured_values,
     list_differences,
     parse_assignments,
@@ -79,7 +79,7 @@ class ConfigurationRestore:
             "Added back": [item for item in self.differences if item.before is None],
             "Removed": [item for item in self.differences if item.after is None],
         }
-        summary = " ".join(f"{label}: {join_names(items)}." for label, items in groups.items() if items)
+        summary = " ".join(f"{label}: {format_variable_names(items)}." for label, items in groups.items() if items)
         risks = [
             f"The configuration of {self.version} is restored. {summary} If one of these is a password or key that "
             "was rotated, the old one is used again."
@@ -89,7 +89,9 @@ class ConfigurationRestore:
         )
         for service in sorted(self.project_state.data_stores):
             if self._config.services[service] != self.project_state.config.services[service]:
-                names = join_names([change for change in changes if change.service == service]) or "one of them"
+                names = (
+                    format_variable_names([change for change in changes if change.service == service]) or "one of them"
+                )
                 risks.append(
                     f"The data store {service} also uses {names}. It is not restarted now, but the next "
                     "“docker compose up” applies the restored value to it."
@@ -177,12 +179,14 @@ class ConfigurationRestore:
         if config.services.keys() != current.services.keys() or any(
             config.get_image(service) != current.get_image(service) for service in current.services
         ):
-            raise JobRejectedError(f"Restoring {join_names(self.differences)} would also select other images.")
+            raise JobRejectedError(
+                f"Restoring {format_variable_names(self.differences)} would also select other images."
+            )
         if unrestored := self._list_unrestored(config):
             compose_files = " or ".join(map(str, self.project.list_files().loaded))
             env_files = " or ".join(self._reader.read_files()) or self.project.env_path
             raise JobRejectedError(
-                f"The runner cannot restore {join_names(unrestored)} by editing {env_files}. The value is written in "
+                f"The runner cannot restore {format_variable_names(unrestored)} by editing {env_files}. The value is written in "
                 f"{compose_files}, or came from the shell. Change it there, and run “docker compose up -d”."
             )
 

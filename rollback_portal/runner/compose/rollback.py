@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import nullcontext
 
-from rollback_portal.runner.compose.configuration import join_names
+from rollback_portal.runner.compose.configuration import format_variable_names
 from rollback_portal.runner.compose.edits import plan_edits
 from rollback_portal.runner.compose.files import require_writable
 from rollback_portal.runner.compose.history import History, Release
@@ -250,7 +250,7 @@ class Rollback:
         if removed_services:
             yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed_services)}."
         if self._kept_variables and not self.restore:
-            names = join_names(self._kept_variables)
+            names = format_variable_names(self._kept_variables)
             yield f"The configuration is not restored. These variables stay different from {version}: {names}."
         if self.changed_variables:
             yield f"These variables will differ from the running containers: {', '.join(self.changed_variables)}."

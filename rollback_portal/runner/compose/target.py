@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from rollback_portal.runner.compose import access
-from rollback_portal.runner.compose.configuration import join_names
+from rollback_portal.runner.compose.configuration import format_variable_names
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
 from rollback_portal.runner.compose.images import ImageName
@@ -349,7 +349,9 @@ def _serialise_release(release: Release, history: History, local_images: Mapping
         # CI never sees our reference, so the version names the release that ran last with it.
         "aliases": [release.version] if history.get(release.version) == release else [],
         "configuration": release.configuration if release.configuration in configurations.snapshots else "",
-        "differing_variables": join_names(configurations.compare(configurations.running_id, release.configuration)),
+        "differing_variables": format_variable_names(
+            configurations.compare(configurations.running_id, release.configuration)
+        ),
         "created_at": release.created_at,
         "commit": main_image.commit,
         "image_digest": main_digest or main_image.id,
