@@ -11,7 +11,7 @@ from apps.playbooks.commands.shell import find_commands
 from apps.runbook_import.importer import read_outline
 from apps.runbook_import.outline.categories import BlockCategory
 from apps.runbook_import.outline.choices import IN_ORDER, MERGED_QUESTIONS, Choices, QuestionKind
-from apps.runbook_import.outline.instructions import find_effects
+from apps.runbook_import.outline.instructions import find_rollback_effects
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, STEP_ROLES, Role
 from apps.runbook_import.text.source import UnreadableDocumentError, read_source
 from tests.playbooks.seeds import SEEDS
@@ -106,7 +106,7 @@ def test_rollback_command_is_in_a_step_or_asked_about(outlines):
         in_step = list_step_lines(*outline.drafts)
         for section in outline.root.walk():
             for block in section.blocks:
-                if find_effects(block.text) and block.first_line not in in_step:
+                if find_rollback_effects(block.text) and block.first_line not in in_step:
                     assert is_asked_about(outline, section, block.first_line), (block.first_line, text)
                     asked_count += 1
     assert asked_count > 50
@@ -127,7 +127,7 @@ def test_numbered_section_of_a_procedure_is_background_only_with_a_question(outl
 
 def list_rollback_steps(draft, section):
     """Return the draft's steps that have one of the section's own rollback commands."""
-    lines = {block.first_line for block in section.blocks if find_effects(block.text)}
+    lines = {block.first_line for block in section.blocks if find_rollback_effects(block.text)}
     return [step for step in draft.steps if any(part.block.first_line in lines for part in step.blocks)]
 
 

@@ -29,7 +29,7 @@ Words = tuple[str, ...]
 
 @dataclass(frozen=True)
 class Invocation:
-    """A command or pipeline from the command line with the index `line`.
+    """A command or pipeline from the command line at `command_index`.
 
     `wrapper` is the command that runs it as a script, such as `ssh web1`. It `is_conditional` in a loop, in an `if`
     and on either side of `||`.
@@ -37,7 +37,7 @@ class Invocation:
 
     text: str
     pipeline: tuple[Words, ...]
-    line: int
+    command_index: int
     is_conditional: bool = False
     wrapper: str = ""
 
@@ -57,7 +57,7 @@ def split_invocations(lines: Sequence[str]) -> list[Invocation]:
     block_depth = 0  # the number of open shell blocks, such as `if` and `for`
     for index, line in enumerate(lines):
         if len(line) > MAX_LINE_LENGTH:
-            line_invocations = [Invocation(text=line, pipeline=(), line=index)]  # left unparsed
+            line_invocations = [Invocation(text=line, pipeline=(), command_index=index)]  # left unparsed
         else:
             line_invocations = list(_split_line(line, index))
         for invocation in line_invocations:
@@ -181,6 +181,6 @@ def _unwrap(invocation: Invocation) -> list[Invocation]:
     wrapper = invocation.text[: script_token.start()].strip()
     inner_invocations = [
         replace(inner, wrapper=wrapper, is_conditional=inner.is_conditional or invocation.is_conditional)
-        for inner in _split_line(script, invocation.line)
+        for inner in _split_line(script, invocation.command_index)
     ]
     return inner_invocations or [invocation]

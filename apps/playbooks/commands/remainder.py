@@ -61,7 +61,7 @@ def cut_out(
     """
     lines = markdown.split("\n")
     spans = locate_commands(lines, commands)
-    command_indexes = [invocations[index].line for index in step_counts]  # `line` is an index into `commands`
+    command_indexes = [invocations[index].command_index for index in step_counts]
     cut_lines = {spans[command_index].start for command_index in command_indexes}
     clause_lines = list(_split_paragraphs(lines, cut_lines))
     writer = _RemainderWriter()
@@ -369,7 +369,7 @@ def _rewrite(
     by_first_line: dict[int, dict[int, Invocation]] = defaultdict(dict)
     last_span_by_first_line: dict[int, range] = {}
     for index, invocation in enumerate(invocations):
-        span = spans[invocation.line]  # `line` is an index into `commands`
+        span = spans[invocation.command_index]
         by_first_line[span.start][index] = invocation
         last_span_by_first_line[span.start] = span
 

@@ -44,8 +44,7 @@ class Script:
         command_spans = locate_commands(lines, self.commands)
         branches = []
         for invocation in self.invocations:
-            command_index = invocation.line  # an index into `self.commands`, not a line number
-            first_line = command_spans[command_index].start
+            first_line = command_spans[invocation.command_index].start
             branches.append(branch_by_line[first_line])
         return branches
 

@@ -20,9 +20,8 @@ def estimate_step_seconds(step: Step, catalogue: Catalogue, hosts: Collection[st
     if step.expected_seconds:
         return step.expected_seconds
     if isinstance(step, CheckStep):
-        must_keep_passing_seconds = step.check.stable_minutes * 60
         first_pass_seconds = min(DEFAULT_CHECK_SECONDS, step.check.within_seconds)
-        return first_pass_seconds + must_keep_passing_seconds
+        return first_pass_seconds + step.check.stable_minutes * 60
     if not isinstance(step, ActionStep):
         return DEFAULT_MANUAL_SECONDS
     durations = [candidate.action.usual_seconds for candidate in catalogue.get_actions_on(step.use, hosts)]
@@ -37,8 +36,8 @@ def get_step_timeout_seconds(step: Step, catalogue: Catalogue, hosts: Collection
 
     `hosts` are the hosting providers that the playbook can run on.
     """
-    if explicit_timeout := step.timeout_seconds:
-        return explicit_timeout
+    if step.timeout_seconds:
+        return step.timeout_seconds
     if isinstance(step, CheckStep):
         return step.check.within_seconds  # how long it may take to start passing
     if not isinstance(step, ActionStep):

@@ -201,8 +201,7 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
     for path, rule in iter_approval_rules(definition):
         for escalation_level in rule.escalation_policy:
             yield from _check_recipients(path, holders, escalation_level.roles, escalation_level.minutes)
-        notified_afterwards = rule.notify_afterwards
-        yield from _check_recipients(path, holders, notified_afterwards, escalation_minutes=None)
+        yield from _check_recipients(path, holders, rule.notify_afterwards, escalation_minutes=None)
 
 
 def _check_recipients(

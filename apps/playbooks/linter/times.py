@@ -233,6 +233,5 @@ def _get_worst_case_seconds(step: Step, catalogue: Catalogue, hosts: Collection[
     """Return the step's timeout, or its typical duration if it has none."""
     if isinstance(step, ActionStep) and step.is_message:
         # By default, a run continues if a message cannot be sent. Count only a timeout that the author has set.
-        explicit_timeout = step.timeout_seconds
-        return explicit_timeout or step.expected_seconds or 0.0
+        return step.timeout_seconds or step.expected_seconds or 0.0
     return get_step_timeout_seconds(step, catalogue, hosts) or step.expected_seconds or 0.0

@@ -12,7 +12,7 @@ from apps.runbook_import.extraction.facts import FACT_RE, has_only_facts
 from apps.runbook_import.extraction.steps import derive_step_name
 from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.instructions import (
-    find_effects,
+    find_rollback_effects,
     is_instruction,
     is_lead_in,
     is_step_table,
@@ -176,7 +176,7 @@ class _Classifier:
         items_and_rows = [block for block in section.blocks if block.ordered or block.cells]
         listed_instructions = [block for block in items_and_rows if is_instruction(block)]
         has_list = len(listed_instructions) > 1
-        has_list_with_rollback_command = has_list and bool(section.own_effects)
+        has_list_with_rollback_command = has_list and bool(section.own_rollback_effects)
         if section.is_step:  # a heading such as “Step 2” announces one step, so splitting needs stronger evidence
             return has_list_with_rollback_command or any(child.is_numbered for child in subsections)
         if subsections:
@@ -391,7 +391,9 @@ class _StepSegmenter:
         has_open_step = self.opener is not None
         introduces_code = instruction.kind is BlockKind.CODE and not instruction.ordered
         announces_output = introduces_code and OUTPUT_RE.search(block.text)  # as in “You should see:”
-        if has_open_step and announces_output and not find_effects(instruction.text):  # no rollback command in it
+        if (
+            has_open_step and announces_output and not find_rollback_effects(instruction.text)
+        ):  # no rollback command in it
             self.awaits_instruction = True  # so that the sample output also joins the open step
             return BlockCategory.PART
 

@@ -15,7 +15,7 @@ from apps.playbooks.commands import find_commands
 from apps.runbook_import.extraction.classifier import Entry
 from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.choices import SECTION_QUESTIONS, Choices, ImportQuestion, QuestionKind
-from apps.runbook_import.outline.instructions import find_effects
+from apps.runbook_import.outline.instructions import find_rollback_effects
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, STEP_ROLES, Role
 from apps.runbook_import.outline.sections import Section, has_rollback_title
 from apps.runbook_import.outline.structure import list_titles
@@ -97,7 +97,7 @@ class CoverageChecker:
         """Yield what the import left out of the playbook's steps: the whole section, or some of its commands."""
         # List the section again if the author has answered for it, so that they can change the answer.
         if self._has_answered_question(section):
-            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
+            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_rollback_effects))
 
         is_guidance = section.role in GUIDANCE_CATEGORIES  # text to read, such as background, rather than steps
         if is_guidance and self._is_accounted_for(section):  # the author chose its role, or is already asked about it
@@ -106,10 +106,10 @@ class CoverageChecker:
         is_whole_section_omitted = is_guidance and not section.is_document and not _has_steps(section)
         if not is_whole_section_omitted:
             for block in omitted_blocks:
-                rolls_back = bool(find_effects(block.text))
+                rolls_back = bool(find_rollback_effects(block.text))
                 yield _Omission(QuestionKind.COMMAND, block.first_line, section, rolls_back)
         elif omitted_blocks or _is_gap_in_steps(section):
-            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_effects))
+            yield _Omission(QuestionKind.SECTION, section.line, section, rolls_back=bool(section.own_rollback_effects))
 
     def _is_accounted_for(self, section: Section) -> bool:
         """Return True if the author has chosen, or is being asked for, the role of this section or an enclosing one.
@@ -135,7 +135,7 @@ class CoverageChecker:
                 # Only repeat a question that the author has answered, so that they can change the answer.
                 should_ask = QuestionKind.COMMAND.make_id(line) in self.choices.answers
             elif section_has_imported_step or is_displayed_as_text:
-                should_ask = bool(find_effects(block.text))  # only if a command rolls something back
+                should_ask = bool(find_rollback_effects(block.text))  # only if a command rolls something back
             else:  # the playbook does not use the block at all, so ask about any command
                 is_code_to_run = is_rollback_section and block.kind is BlockKind.CODE and not _has_steps(section)
                 should_ask = is_code_to_run or bool(find_commands(block.text))

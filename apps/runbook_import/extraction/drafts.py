@@ -27,7 +27,7 @@ from apps.runbook_import.outline.choices import (
     ImportQuestion,
     QuestionKind,
 )
-from apps.runbook_import.outline.instructions import find_effects, find_same_effect
+from apps.runbook_import.outline.instructions import find_rollback_effects, find_same_effect
 from apps.runbook_import.outline.procedures import Procedure, ProcedureIndex, name_procedures
 from apps.runbook_import.outline.roles import Role
 from apps.runbook_import.outline.sections import COMMAND_NAME_WORDS, Section
@@ -319,7 +319,7 @@ def _map_steps_to_alternatives(draft: Draft, alternatives: Sequence[DraftStep]) 
     alternative_by_step = {alternative: alternative for alternative in alternatives}
     for previous, step in pairwise(draft.steps):
         is_destructive_follow_up = previous in alternative_by_step and step.assessment.destructive
-        if is_destructive_follow_up and not step.effects:  # `effects` is what the step itself rolls back
+        if is_destructive_follow_up and not step.rollback_effects:
             alternative_by_step.setdefault(step, alternative_by_step[previous])
     return alternative_by_step
 
@@ -389,11 +389,11 @@ def _list_rollback_targets(step: DraftStep) -> set[str]:
     suggested_actions = step.offers  # the automated actions that could replace its commands
     if suggested_actions and suggested_actions[0].rolls_back:
         return {suggested_actions[0].title}
-    # Otherwise, use the names of its rollback commands. `find_effects()` reads Markdown, hence the backticks.
-    rollback_commands = [command for command in find_commands(step.markdown) if find_effects(f"`{command}`")]
+    # Otherwise, use the names of its rollback commands. `find_rollback_effects()` reads Markdown, hence the backticks.
+    rollback_commands = [command for command in find_commands(step.markdown) if find_rollback_effects(f"`{command}`")]
     return {" ".join(command.split()[:COMMAND_NAME_WORDS]) for command in rollback_commands}
 
 
 def _is_rollback(step: DraftStep) -> bool:
     is_automated_rollback = step.accepted_offer and step.accepted_offer.rolls_back
-    return bool(step.effects or step.has_rollback_name or step.is_named_restore or is_automated_rollback)
+    return bool(step.rollback_effects or step.has_rollback_name or step.is_named_restore or is_automated_rollback)

@@ -101,8 +101,8 @@ def _describes_restore(title: str) -> bool:
 def _guess_step(steps: Sequence[DraftStep]) -> DraftStep | None:
     """Return the step that most likely restores the database, or None if the steps only roll back the application."""
     remaining = [step for step in steps if not _is_ruled_out(step)]  # the author may have answered for some steps
-    # `effects` are what a step's commands roll back. These steps roll back something, but not data.
-    app_rollbacks = [step for step in remaining if step.effects and Effect.DATA not in step.effects]
+    # These steps roll back something, but not data.
+    app_rollbacks = [step for step in remaining if step.rollback_effects and Effect.DATA not in step.rollback_effects]
     non_restores = [step for step in app_rollbacks if not BACKUP_RE.search(step.markdown)]
     candidates = [step for step in remaining if step not in non_restores]
     if app_rollbacks:  # supporting steps (preparation, verification) then belong to that rollback, not to a restore

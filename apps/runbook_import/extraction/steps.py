@@ -29,7 +29,7 @@ from apps.playbooks.printing import CHECKBOX_RE
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from apps.runbook_import.outline.categories import BlockCategory, ClassifiedBlock
 from apps.runbook_import.outline.choices import DESTRUCTIVE, MANUAL_CHOICE, RESTORES
-from apps.runbook_import.outline.instructions import Effect, find_effects
+from apps.runbook_import.outline.instructions import Effect, find_rollback_effects
 from apps.runbook_import.outline.roles import Role
 from apps.runbook_import.outline.topics import (
     CONDITIONAL_RE,
@@ -108,8 +108,8 @@ class DraftStep:
         return _strip_leading_name(self.name, self.markdown) or self.name
 
     @cached_property
-    def effects(self) -> frozenset[Effect]:
-        return find_effects(self.markdown)
+    def rollback_effects(self) -> frozenset[Effect]:
+        return find_rollback_effects(self.markdown)
 
     @property
     def has_rollback_name(self) -> bool:

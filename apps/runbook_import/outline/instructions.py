@@ -37,7 +37,7 @@ class HasEffects(Protocol):
     """A section or a step."""
 
     @property
-    def effects(self) -> frozenset[Effect]: ...
+    def rollback_effects(self) -> frozenset[Effect]: ...
 
 
 T = TypeVar("T", bound=HasEffects)
@@ -45,7 +45,7 @@ T = TypeVar("T", bound=HasEffects)
 
 def find_same_effect(candidates: Sequence[T]) -> list[T]:
     """Return two or more candidates that roll back the same kind of thing, or an empty list."""
-    groups = ([candidate for candidate in candidates if effect in candidate.effects] for effect in Effect)
+    groups = ([candidate for candidate in candidates if effect in candidate.rollback_effects] for effect in Effect)
     return next((group for group in groups if len(group) > 1), [])
 
 
@@ -80,7 +80,7 @@ def is_lead_in(block: Block) -> bool:
     return block.kind is BlockKind.TEXT and bool(LEAD_IN_RE.fullmatch(block.text))
 
 
-def find_effects(markdown: str) -> frozenset[Effect]:
+def find_rollback_effects(markdown: str) -> frozenset[Effect]:
     """Return what the commands in the text roll back."""
     return frozenset().union(*map(_find_command_effects, find_commands(markdown)))
 

@@ -87,9 +87,9 @@ def _stands_alone(section: Section) -> bool:
 
 
 def _has_rollback_commands_in_steps(section: Section) -> bool:
-    """Return True if the section's own text or one of its steps has commands that roll something back (`effects`)."""
+    """Return True if the section's own text or one of its steps has commands that roll something back."""
     steps = [child for child in section.sections if child.role is Role.STEPS]
-    return bool(section.own_effects) or any(step.effects for step in steps)
+    return bool(section.own_rollback_effects) or any(step.rollback_effects for step in steps)
 
 
 def _expand(head: Section) -> Iterator[tuple[Section, ...]]:
@@ -110,10 +110,10 @@ def _find_alternatives_to_expand(head: Section) -> list[Section]:
     steps = list(_walk_steps(head))
     branching_steps = [step for step in steps if len(step.alternatives) > 1]
     for step in branching_steps:
-        has_rollback_in_alternatives = any(alternative.effects for alternative in step.alternatives)
+        has_rollback_in_alternatives = any(alternative.rollback_effects for alternative in step.alternatives)
         if has_rollback_in_alternatives:
             return step.alternatives
-    has_rollback_outside_alternatives = any(step.own_effects for step in steps)
+    has_rollback_outside_alternatives = any(step.own_rollback_effects for step in steps)
     if has_rollback_outside_alternatives:
         return []  # the alternatives only prepare or verify the rollback
     return branching_steps[0].alternatives if branching_steps else []

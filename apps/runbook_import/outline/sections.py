@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import pairwise
 
 from apps.playbooks.commands import assess, changes_something, find_commands, parse
-from apps.runbook_import.outline.instructions import Effect, find_effects, is_instruction, is_lead_in
+from apps.runbook_import.outline.instructions import Effect, find_rollback_effects, is_instruction, is_lead_in
 from apps.runbook_import.outline.roles import GUIDANCE_CATEGORIES, Role
 from apps.runbook_import.outline.topics import (
     FALLBACK_RE,
@@ -134,9 +134,9 @@ class Section:
         if is_testing_chapter and any(child.title_role is Role.BACKGROUND for child in self.sections):
             return Role.BACKGROUND
 
-        # A “Rollback checklist” whose commands roll something back (`effects`) may be the procedure itself.
+        # A “Rollback checklist” whose commands roll something back may be the procedure itself.
         is_rollback_checklist = role is Role.CHECKLIST and has_rollback_title(self)
-        if is_rollback_checklist and self.effects:
+        if is_rollback_checklist and self.rollback_effects:
             return None
         return role
 
@@ -177,10 +177,9 @@ class Section:
         if self.title_role is Role.STEPS:
             return self.has_own_list or self.has_own_commands
 
-        # `effects` are what a section's commands roll back.
         siblings = self.parent.sections if self.parent else []
-        is_one_of_several_rollback_methods = self.own_effects and any(
-            sibling.effects for sibling in siblings if sibling is not self
+        is_one_of_several_rollback_methods = self.own_rollback_effects and any(
+            sibling.rollback_effects for sibling in siblings if sibling is not self
         )
         if is_one_of_several_rollback_methods:
             return True
@@ -211,8 +210,8 @@ class Section:
         return owners if len(set(owners.values())) > 1 else dict.fromkeys(owners, self)
 
     @cached_property
-    def own_effects(self) -> frozenset[Effect]:
-        return frozenset().union(*(find_effects(block.text) for block in self.blocks))
+    def own_rollback_effects(self) -> frozenset[Effect]:
+        return frozenset().union(*(find_rollback_effects(block.text) for block in self.blocks))
 
     @cached_property
     def has_instructions(self) -> bool:
@@ -223,9 +222,9 @@ class Section:
         return any(section.has_own_commands for section in self.body)
 
     @cached_property
-    def effects(self) -> frozenset[Effect]:
+    def rollback_effects(self) -> frozenset[Effect]:
         """What its commands roll back."""
-        return frozenset().union(*(section.own_effects for section in self.body))
+        return frozenset().union(*(section.own_rollback_effects for section in self.body))
 
     @cached_property
     def command_names(self) -> frozenset[str]:
@@ -245,7 +244,7 @@ class Section:
     @cached_property
     def is_safe_to_share(self) -> bool:
         """True if its own commands neither roll back nor destroy anything."""
-        return not self.own_effects and not assess(self.text).destructive
+        return not self.own_rollback_effects and not assess(self.text).destructive
 
     @cached_property
     def alternatives(self) -> list[Section]:
@@ -372,7 +371,7 @@ def _find_instruction_titles(blocks: Sequence[Block], label_indexes: Sequence[in
     # A single label counts only if there is another procedure above it, without a label of its own.
     [label_index] = indexes
     earlier_blocks = blocks[:label_index]
-    follows_rollback_commands = any(find_effects(block.text) for block in earlier_blocks)
+    follows_rollback_commands = any(find_rollback_effects(block.text) for block in earlier_blocks)
     is_fallback = FALLBACK_RE.match(strip_markup(blocks[label_index].text))  # “Alternatively”, “Last resort” etc.
     is_fallback_for_earlier_steps = is_fallback and any(is_instruction(block) for block in earlier_blocks)
     follows_other_procedure = follows_rollback_commands or is_fallback_for_earlier_steps

@@ -144,7 +144,7 @@ def _find_unlabelled_alternatives(
 
 def _may_run_in_order(sections: Sequence[Section], parent: Section) -> bool:
     """Return True if apparent alternatives may be consecutive steps, so that the author must be asked."""
-    with_rollback_commands = [section for section in sections if section.effects]
+    with_rollback_commands = [section for section in sections if section.rollback_effects]
     is_numbered = sections[0].is_numbered
     is_partial_list = is_numbered and any(step not in sections for step in list_numbered_steps(parent))
     return len(with_rollback_commands) > 1 or is_partial_list
@@ -202,7 +202,7 @@ def find_fallbacks(candidates: Sequence[Section]) -> Alternatives:
 
 def are_checkout_and_deployment(sections: Sequence[Section]) -> bool:
     """Return True for two halves of one rollback: the first only changes the source, the second deploys it."""
-    return [section.effects for section in sections] == [{Effect.SOURCE}, {Effect.DEPLOYMENT}]
+    return [section.rollback_effects for section in sections] == [{Effect.SOURCE}, {Effect.DEPLOYMENT}]
 
 
 def find_main_sections(candidates: Sequence[Section]) -> list[Section]:
@@ -235,7 +235,7 @@ def recovers(section: Section) -> bool:
     is_guidance_or_verification = section.title_role not in (None, Role.STEPS)
     if is_guidance_or_verification or not section.has_instructions:
         return False
-    has_rollback_commands = bool(section.effects)  # commands that change the deployment, the source or the data
+    has_rollback_commands = bool(section.rollback_effects)
     is_only_preparation = PREPARATION_RE.search(section.title) and not has_rollback_commands
     if is_only_preparation:
         return False
@@ -246,7 +246,7 @@ def recovers(section: Section) -> bool:
         return True
     if FORWARD_CHANGE_RE.search(section.title):  # the title describes a normal release
         return False
-    if section.effects == {Effect.DEPLOYMENT}:  # deploying is a rollback only under a heading that says so
+    if section.rollback_effects == {Effect.DEPLOYMENT}:  # deploying is a rollback only under a heading that says so
         return is_about_rollback(section)
     return has_rollback_commands
 
@@ -270,13 +270,13 @@ def continues(section: Section, parent: Section, rollback_sections: Sequence[Sec
 def has_own_steps(section: Section) -> bool:
     """Return True if the text above the subsections has steps, rather than an overview or a normal release."""
     has_related_commands = section.has_own_commands and is_about_rollback(section) and not section.is_document
-    return section.has_own_instructions and bool(section.own_effects or has_related_commands)
+    return section.has_own_instructions and bool(section.own_rollback_effects or has_related_commands)
 
 
 def is_complete(section: Section) -> bool:
     """Return True if the text above the subsections is a rollback by itself."""
     is_numbered_rollback = has_rollback_title(section) and any(block.ordered for block in section.blocks)
-    return bool(section.own_effects) or (is_numbered_rollback and has_own_steps(section))
+    return bool(section.own_rollback_effects) or (is_numbered_rollback and has_own_steps(section))
 
 
 def is_about_rollback(section: Section) -> bool:
@@ -298,10 +298,10 @@ def _read_as_methods(numbered: Collection[Section]) -> bool:
 def _find_standalone_rollbacks(steps: Sequence[Section]) -> list[Section]:
     """Return the steps that may each be a whole rollback, and so may be alternatives. Last resorts are ignored."""
     candidates = [step for step in steps if not LAST_RESORT_RE.search(step.title)]
-    # `effects` is non-empty if a section has rollback commands. Without them, judge by its wording.
-    rollbacks = [step for step in candidates if step.effects or _reads_as_rollback(step)]
+    # Judge a section without rollback commands by its wording.
+    rollbacks = [step for step in candidates if step.rollback_effects or _reads_as_rollback(step)]
     # Steps that all have rollback commands are left to `_separate_rollbacks` in structure.py.
-    has_prose_only_rollback = any(not step.effects for step in rollbacks)
+    has_prose_only_rollback = any(not step.rollback_effects for step in rollbacks)
     if len(rollbacks) > 1 and has_prose_only_rollback:
         return rollbacks
     return _find_rollback_variants(candidates)  # such as the same rollback for different platforms

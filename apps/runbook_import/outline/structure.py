@@ -51,7 +51,9 @@ def _should_promote(candidate: Section, root: Section) -> bool:
         existing_procedures = [section for section in existing_procedures if section not in candidate_steps]
     if not existing_procedures:
         return True
-    has_rollback_procedure = any(section.effects or is_about_rollback(section) for section in existing_procedures)
+    has_rollback_procedure = any(
+        section.rollback_effects or is_about_rollback(section) for section in existing_procedures
+    )
     return has_rollback_title(candidate) and not has_rollback_procedure
 
 
@@ -75,7 +77,7 @@ def _find_likeliest_procedure(sections: Sequence[Section]) -> Section | None:
         """Return the signs that the section is a procedure, strongest first."""
         has_no_other_role = section.title_role is None
         is_titled_as_rollback = has_no_other_role and has_rollback_title(section)
-        has_rollback_commands = bool(section.own_effects)
+        has_rollback_commands = bool(section.own_rollback_effects)
         return is_titled_as_rollback, has_rollback_commands, has_no_other_role
 
     return max(filter(_has_list_or_commands, sections), key=rank, default=None)
@@ -245,7 +247,7 @@ class _RoleAssigner:
         for child in parent.sections:
             is_in_procedure = preselected[child] in (Role.STEPS, Role.ALTERNATIVE)
             is_overridden_by_author = self.choices.roles.get(child.line) not in (None, Role.ALTERNATIVE)
-            if is_in_procedure and not is_overridden_by_author and child.effects:  # it has rollback commands
+            if is_in_procedure and not is_overridden_by_author and child.rollback_effects:
                 rollback_sections.append(child)
         are_already_alternatives = all(preselected[child] is Role.ALTERNATIVE for child in rollback_sections)
         if len(rollback_sections) < 2 or are_already_alternatives:
@@ -295,17 +297,17 @@ class _RoleAssigner:
         lines_confirmed_in_order = self._get_lines_confirmed_in_order(parent)
 
         roles = dict.fromkeys(options, Role.ALTERNATIVE)
-        already_rolled_back = set(parent.own_effects)  # deployment, source or data
+        already_rolled_back = set(parent.own_rollback_effects)  # deployment, source or data
         has_earlier_steps = has_own_steps(parent)
         for child in candidates:
             if child in options:
-                already_rolled_back |= child.effects
+                already_rolled_back |= child.rollback_effects
                 continue
             is_explicit_step = child in sequence or author_chose_steps
             is_step = is_explicit_step or parent.is_step or child in known_steps
             # A fallback or a last resort runs instead of the earlier steps, unless the author confirmed their order.
             is_fallback = FALLBACK_RE.match(child.title) and has_earlier_steps and not is_explicit_step
-            repeats_rollback = any(effect in already_rolled_back for effect in child.effects)
+            repeats_rollback = any(effect in already_rolled_back for effect in child.rollback_effects)
             is_last_resort = repeats_rollback and LAST_RESORT_RE.search(child.title)
             may_replace_steps = (is_fallback or is_last_resort) and child.line not in lines_confirmed_in_order
             is_rollback_or_hotfix = recovers(child)
@@ -315,7 +317,7 @@ class _RoleAssigner:
                 roles[child] = self._ask_about_section(child, Role.PROCEDURE, kind)
             elif is_step or continues(child, parent, main_sections):  # such as a following “Clear the cache”
                 roles[child] = Role.STEPS
-                already_rolled_back |= child.effects
+                already_rolled_back |= child.rollback_effects
                 has_earlier_steps = True
             else:
                 roles[child] = self._get_sibling_role(child, known_steps)

@@ -196,8 +196,8 @@ def _reads_as_release_rollback(step: DraftStep) -> bool:
     """Return True if the step appears to roll back a release, as opposed to data."""
     if step.assessment.restores:  # a database restore
         return False
-    if step.effects:  # what the step's commands roll back
-        return Effect.DATA not in step.effects
+    if step.rollback_effects:
+        return Effect.DATA not in step.rollback_effects
     return step.has_rollback_name
 
 

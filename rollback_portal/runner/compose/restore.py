@@ -186,7 +186,8 @@ class ConfigurationRestore:
             compose_files = " or ".join(map(str, self.project.list_files().loaded))
             env_files = " or ".join(self._reader.read_files()) or self.project.env_path
             raise JobRejectedError(
-                f"The runner cannot restore {format_variable_names(unrestored)} by editing {env_files}. The value is written in "
+                f"The runner cannot restore {format_variable_names(unrestored)} by editing {env_files}. "
+                "The value is written in "
                 f"{compose_files}, or came from the shell. Change it there, and run “docker compose up -d”."
             )
 
