@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from apps.playbooks.definition import field_names
+from apps.playbooks.definition import field_names, playbook
 from apps.playbooks.definition.guidance import Applicability
 from apps.playbooks.definition.plain_field import PlainField, get_declared_fields
 from apps.playbooks.definition.playbook import Definition
@@ -70,7 +70,7 @@ def _parse_definition(root: Node) -> Definition:
     context.inputs = {declaration.name: declaration for declaration in inputs}
     used_ids: set[str] = set()  # item IDs must be unique across checklists and verification stages
     approvals, by_severity = parse_approvals.parse_playbook_rules(fields)
-    definition = Definition(
+    definition = playbook.Definition(
         slug=fields.read_slug("slug", required=True),
         name=fields.read_text("name", required=True),
         **_parse_plain_fields(fields),
@@ -101,7 +101,7 @@ def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
     """Parse the top-level fields that hold a scalar or a list of strings, as keyword arguments for `Definition`."""
     custom_parsers = {"summary": _parse_summary, "language": parse_guidance.parse_language}
     values: dict[str, object] = {}
-    for name, plain_field in get_declared_fields(Definition).items():
+    for name, plain_field in get_declared_fields(playbook.Definition).items():
         if name in custom_parsers:
             values[name] = custom_parsers[name](fields)
         else:
