@@ -144,7 +144,9 @@ def test_button_vote_gets_same_checks_as_web_vote(slack, staging, request_approv
     assert not Vote.objects.exists()
 
 
-@pytest.mark.parametrize("overrides", [{"losses": ["A day of orders"]}, {"confirm": "trial"}, {"environment": None}])
+@pytest.mark.parametrize(
+    "overrides", [{"losses": ["A day of orders"]}, {"confirmation_text": "trial"}, {"environment": None}]
+)
 def test_high_risk_requests_cannot_be_approved_from_slack(
     overrides, slack, staging, environment, request_approval, linked_account
 ):
