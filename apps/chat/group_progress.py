@@ -13,7 +13,7 @@ from apps.providers.models import Connection
 from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
-from rollback_portal.text import join_names
+from rollback_portal.text import format_count, join_names
 
 MEMBER_FIELDS = ("approval_request", "environment__service", "environment__live", "target", "plan", "organisation")
 
@@ -64,8 +64,7 @@ def describe_stages(status: GroupStatus, visibility: Visibility) -> list[str]:
         lines.append(f"Stage {stage}: {environment_names} {status_text}")
     hidden_count = len(status.members) - len(visible_members)
     if hidden_count:
-        subject = "environment is" if hidden_count == 1 else "environments are"
-        lines.append(f"{hidden_count} other {subject} not shown.")
+        lines.append(f"{format_count(hidden_count, 'other environment is', 'other environments are')} not shown.")
     return lines
 
 

@@ -30,13 +30,13 @@ class Channel:
     """A notification destination, such as #incidents, a mailing list or a status page."""
 
     name: str
-    by: str
-    carries: list[str] = field(default_factory=list)
+    connection_name: str
+    contents: list[str] = field(default_factory=list)
 
     @property
     def pk(self) -> str:
         """The key used as the cursor in API pagination."""
-        return f"{self.by}:{self.name}"
+        return f"{self.connection_name}:{self.name}"
 
 
 class ChannelUse(NamedTuple):
@@ -48,7 +48,7 @@ class ChannelUse(NamedTuple):
 
 
 def get_channel_inventory(person: Principal) -> list[Channel]:
-    """Return the channels that `person` can see, sorted by name. Each lists its distinct purposes in `carries`."""
+    """Return the channels that `person` can see, sorted by name. Each lists its distinct purposes."""
     channels_by_key: dict[tuple[str, str], Channel] = {}
     seen_purposes = set()
     for name, connection_name, purpose in _iter_channel_uses(person):
@@ -56,13 +56,13 @@ def get_channel_inventory(person: Principal) -> list[Channel]:
         channel = channels_by_key.setdefault(key, Channel(name, connection_name))
         if (key, purpose) not in seen_purposes:
             seen_purposes.add((key, purpose))
-            channel.carries.append(purpose)
+            channel.contents.append(purpose)
     return sorted(channels_by_key.values(), key=_get_sort_key)
 
 
 def _get_sort_key(channel: Channel) -> tuple[str, str]:
     """Order by name, ignoring case and a leading #, then by connection name."""
-    return channel.name.lstrip("#").casefold(), channel.by
+    return channel.name.lstrip("#").casefold(), channel.connection_name
 
 
 def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:

@@ -28,6 +28,7 @@ from apps.providers.runners import (
     get_unnoticed_outages,
     track_outages,
 )
+from rollback_portal.text import pluralise
 
 MAX_LISTED_RUNNERS = 10
 
@@ -96,8 +97,7 @@ def _build_text(runners: Sequence[Runner]) -> str:
     lines = [_describe_outage(runner) for runner in runners[:MAX_LISTED_RUNNERS]]
     if len(runners) > MAX_LISTED_RUNNERS:
         lines.append(f"{len(runners)} runners are unavailable in total.")
-    pronoun = "it" if len(runners) == 1 else "them"
-    lines.append(f"Rollback steps that use {pronoun} cannot run.")
+    lines.append(f"Rollback steps that use {pluralise(len(runners), 'it', 'them')} cannot run.")
     return "\n".join(lines)
 
 

@@ -104,8 +104,7 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
     content = _build_content(notification, get_thread)
     # At a paging service, a message without a status opens a new incident. Any other updates an existing one.
     updates_pager_incident = is_paging and bool(content.status)
-    pager_incident_id = content.thread
-    if updates_pager_incident and not pager_incident_id:
+    if updates_pager_incident and not content.external_reference:
         message = NO_EXTERNAL_INCIDENT_MESSAGE.format(name=connection.name)
         return SendMethod(lambda attempt: Outcome(OutcomeKind.NOT_SENT, message), contacts_destination=False)
 
@@ -130,7 +129,9 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
         # A correction must become a note at the paging service. Any internal message with a status other than
         # "resolved" does, so the status below is only a placeholder.
         thread = get_thread(notification, notification.incident)
-        return MessageContent(notification.text, status="investigating", thread=thread, audience=Visibility.INTERNAL)
+        return MessageContent(
+            notification.text, status="investigating", external_reference=thread, audience=Visibility.INTERNAL
+        )
     if notification.update_id is None:
         return MessageContent(
             get_outgoing_text(notification),
@@ -154,7 +155,7 @@ def _build_update_content(
         subject=notification.subject,
         title=incident.title,
         status=STATUS_BY_PHASE[IncidentState(update.phase)],
-        thread=thread,
+        external_reference=thread,
         recipients=tuple(notification.recipients),
         unsubscribe_urls=tuple(notification.unsubscribe_urls),
         audience=notification.route.audience if notification.route else update.audience,

@@ -10,7 +10,6 @@ from urllib.parse import urlencode
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import BigIntegerField, Count, F, Func, IntegerField, Max, Min, Q, Value
 from django.db.models.functions import Cast
-from django.template.defaultfilters import pluralize
 
 from apps.dashboard.situation import Situation
 from apps.detection.events import ALARM_RAISED, ALERT_FIRED
@@ -27,6 +26,7 @@ from apps.incidents.timeline import INTERNAL, get_visible_events
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
+from rollback_portal.text import pluralise
 
 MAX_ENTRIES = 20
 
@@ -154,7 +154,7 @@ def _fold_notifications(events: EventQuerySet, listed_events: Sequence[Event]) -
         Fold(
             id=f"notifications-{batch['first_seq']}",
             at=batch["at"],
-            text=f"{batch['count']:,} notification{pluralize(batch['count'])} sent",
+            text=f"{batch['count']:,} {pluralise(batch['count'], 'notification')} sent",
             query=urlencode({"first_delivery": batch["first_seq"], "last_delivery": batch["last_seq"]}),
             seq=batch["last_seq"],
         )

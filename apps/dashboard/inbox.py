@@ -27,7 +27,8 @@ from apps.readiness.results import ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
-from apps.status_pages.updates import KIND as UPDATE_REQUEST_KIND
+from apps.status_pages.updates import UPDATE_REQUEST_KIND
+from rollback_portal.text import format_count
 
 MAX_UNFOLDED_ITEMS = 3
 MAX_DEADLINES = 8
@@ -219,7 +220,7 @@ def _iter_unlisted_problems(overview: Overview) -> Iterator[Task]:
     """Yield one summary task for the environments with problems that do not fit on the overview's first page."""
     count = overview.unlisted_problem_count
     if count:
-        title = "1 more environment has a problem" if count == 1 else f"{count} more environments have problems"
+        title = format_count(count, "more environment has a problem", "more environments have problems")
         yield Task("urgent", title, "", reverse("incidents:all_environments", query={"page": "2"}), "View list")
 
 

@@ -304,22 +304,22 @@ def select_cases(selection: Selection, metric: Metric, missed_target: float | No
 
 
 def _select_ratio_cases(rows: QuerySet[Any], metric: Metric, numerator: Q, *, only_misses: bool) -> QuerySet[Any]:
-    """Annotate each row with `good`, which despite its name only means that the row is in the ratio's numerator."""
-    rows = rows.annotate(good=ExpressionWrapper(numerator, BooleanField()))
+    """Annotate each row with `is_in_numerator`."""
+    rows = rows.annotate(is_in_numerator=ExpressionWrapper(numerator, BooleanField()))
     if not only_misses:
         return rows
     if metric.higher_is_better:  # the numerator counts successes, so the misses are the other rows
-        return rows.filter(good=False)
-    return rows.filter(good=True)  # the numerator counts failures
+        return rows.filter(is_in_numerator=False)
+    return rows.filter(is_in_numerator=True)  # the numerator counts failures
 
 
 def _select_measured_cases(rows: QuerySet[Any], source: MetricSource, target: float | None) -> QuerySet[Any]:
-    """Annotate each row's duration or percentage as `took`. With a target, keep only the rows that exceed it."""
-    rows = rows.annotate(took=F(source.value_field))
+    """Annotate each row's duration or percentage as `measurement`. With a target, keep only the rows that exceed it."""
+    rows = rows.annotate(measurement=F(source.value_field))
     if target is None:
         return rows
     threshold = timedelta(minutes=target) if source.output_field is DurationField else target
-    return rows.filter(took__gt=threshold)
+    return rows.filter(measurement__gt=threshold)
 
 
 def _alias_data_loss(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:

@@ -65,7 +65,7 @@ def _get_case_incident(run: Rollback) -> Incident:
 def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
     """Convert an incident or rollback into one sample of a metric.
 
-    The row is annotated with `good` (it counts in a ratio's numerator) or `took` (a duration or a percentage).
+    The row is annotated with `is_in_numerator` for a ratio, and otherwise with `measurement`.
     """
     run = row if isinstance(row, Rollback) else None
     incident = _get_case_incident(run) if run else row
@@ -73,21 +73,18 @@ def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
 
     minutes = None
     if metric.is_ratio:
-        is_in_numerator = row.good
-        numerator_counts_successes = metric.higher_is_better
-        meets_target = is_in_numerator == numerator_counts_successes
+        meets_target = row.is_in_numerator == metric.higher_is_better
         if run:
             label = (run.group or run).get_state_display()  # a multi-environment rollback shows its overall state
         else:  # the only ratio of incidents is the false positive rate
-            label = "False positive" if is_in_numerator else "True positive"
+            label = "False positive" if row.is_in_numerator else "True positive"
     elif metric.is_duration:
-        minutes = round(row.took.total_seconds() / 60, 2)
+        minutes = round(row.measurement.total_seconds() / 60, 2)
         label = metric.format_value(minutes)
         meets_target = metric.meets_target(minutes, target.value)
     else:
-        percent = row.took
-        label = metric.format_value(percent)
-        meets_target = metric.meets_target(percent, target.value)
+        label = metric.format_value(row.measurement)
+        meets_target = metric.meets_target(row.measurement, target.value)
     return MetricCase(
         pk=row.pk, incident=incident, rollback=run, value=minutes, label=label, meets_target=meets_target, url=url
     )

@@ -182,7 +182,7 @@ def build_rollback_chart(selection: Selection) -> ColumnChart:
     columns = []
     for run in reversed(runs):
         rollback = run.group_or_self  # a rollback of several environments is one column
-        running_time = run.took
+        running_time = run.measurement
         approval_wait = max(rollback.approved_at - run.proposed_at, timedelta())
         description = (
             f"{rollback.reference} waited {format_duration(approval_wait.total_seconds())} "
@@ -201,7 +201,7 @@ def build_rollback_chart(selection: Selection) -> ColumnChart:
 
 
 def _compute_totals(selection: Selection, delivery: Sequence[DeliveryMetrics]) -> Totals:
-    rollback_times = list(select_cases(selection, TIME_TO_ROLLBACK).order_by().values_list("took", flat=True))
+    rollback_times = list(select_cases(selection, TIME_TO_ROLLBACK).order_by().values_list("measurement", flat=True))
     deployments = sum(row.deployments for row in delivery)
     failures = sum(row.failures for row in delivery)
     tracked_days = max((row.tracked_days for row in delivery), default=0)

@@ -19,15 +19,14 @@ MAX_PAGE_SUMMARY_LENGTH = 200  # the full text is behind the link
 class MessageContent:
     """Provider-independent content of a message.
 
-    `status` makes it a status update, and is named as in Statuspage and Cachet. `thread` is the external reference that
-    it follows up, if any.
+    `status` makes it a status update, and is named as in Statuspage and Cachet.
     """
 
     text: str
     subject: str = ""
     title: str = ""
     status: str = ""
-    thread: str = ""
+    external_reference: str = ""  # of the thread or incident that it follows up, if any
     audience: str = ""
     recipients: tuple[str, ...] = ()
     unsubscribe_urls: tuple[str, ...] = ()  # one per recipient
@@ -35,8 +34,8 @@ class MessageContent:
 
 
 def _build_chat_call(content: MessageContent) -> ActionCall:
-    if content.thread:
-        return ActionCall("reply", {"thread": content.thread, "text": content.text})
+    if content.external_reference:
+        return ActionCall("reply", {"thread": content.external_reference, "text": content.text})
     return ActionCall("post", {"text": content.text})
 
 
@@ -50,12 +49,13 @@ def _build_email_call(content: MessageContent) -> ActionCall:
 def _build_status_page_call(content: MessageContent) -> ActionCall:
     """Build the provider call that creates, updates or resolves an incident on an external status page."""
     provider_status = content.status or "investigating"
-    external_incident_id = content.thread
-    if not external_incident_id:
+    if not content.external_reference:
         return ActionCall("create", {"name": content.title, "body": content.text, "status": provider_status})
     if provider_status == "resolved":
-        return ActionCall("resolve", {"incident": external_incident_id, "body": content.text})
-    return ActionCall("update", {"incident": external_incident_id, "body": content.text, "status": provider_status})
+        return ActionCall("resolve", {"incident": content.external_reference, "body": content.text})
+    return ActionCall(
+        "update", {"incident": content.external_reference, "body": content.text, "status": provider_status}
+    )
 
 
 def _build_paging_call(content: MessageContent) -> ActionCall:
@@ -64,18 +64,17 @@ def _build_paging_call(content: MessageContent) -> ActionCall:
         summary = content.subject or content.title or content.text
         return ActionCall("trigger", {"summary": summary[:MAX_PAGE_SUMMARY_LENGTH]})
 
-    provider_incident_id = content.thread
     is_for_stakeholders = content.audience != Visibility.INTERNAL
     if is_for_stakeholders:
         params = {
-            "incident": provider_incident_id,
+            "incident": content.external_reference,
             "message": content.text,
             "subject": content.subject or content.title,
         }
         return ActionCall("status_update", params)
     if content.status == "resolved":
-        return ActionCall("resolve", {"incident": provider_incident_id, "resolution": content.text})
-    return ActionCall("note", {"incident": provider_incident_id, "content": content.text})
+        return ActionCall("resolve", {"incident": content.external_reference, "resolution": content.text})
+    return ActionCall("note", {"incident": content.external_reference, "content": content.text})
 
 
 def build_phone_call(channel: str, content: MessageContent, callback_url: str) -> ActionCall:

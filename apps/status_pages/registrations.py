@@ -9,7 +9,7 @@ from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions
 from apps.status_pages.updates import approval, auto_rollback_updates, playbook_messages, posting, resolution, schedule
 
-register_decision_handlers(approval.KIND, granted=approval.publish_approved, facts=approval.list_facts)
+register_decision_handlers(approval.UPDATE_REQUEST_KIND, granted=approval.publish_approved, facts=approval.list_facts)
 register_decision_handlers(
     maintenance_approval.KIND,
     granted=maintenance_approval.publish_approved,

@@ -271,7 +271,7 @@ def test_client_route_gets_latest_update_once_client_is_affected(incident, ian, 
 
 
 def test_channel_list_describes_what_each_receives(incident, agencies, amy, browser_for):
-    content_by_channel = {entry.name: entry.carries for entry in get_channel_inventory(amy)}
+    content_by_channel = {entry.name: entry.contents for entry in get_channel_inventory(amy)}
     assert any("approval requests" in description for description in content_by_channel["#incidents"])
     assert content_by_channel["a@agency.example, b@agency.example"] == ["stakeholder updates for Agencies"]
     assert "#incidents" in browser_for(amy).get("/notification-rules/").content.decode()

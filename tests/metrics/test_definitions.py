@@ -131,9 +131,9 @@ def test_data_loss_and_affected_users_are_counted(history):
     metrics = {metric.metric.name: metric for metric in build_report(build_filter(history)).overall}
     # One of two rollbacks lost data (50%), which misses the target; the median of affected users is 20%.
     assert (metrics["loss"].value, metrics["loss"].state, metrics["affected"].value) == (50, "missed", 20)
-    # For this metric, `took` is the percentage of affected users; two cases exceed the 10% target.
+    # For this metric, the measurement is the percentage of affected users; two cases exceed the 10% target.
     assert {
-        case.took for case in select_cases(build_filter(history), METRICS_BY_NAME["affected"], missed_target=10)
+        case.measurement for case in select_cases(build_filter(history), METRICS_BY_NAME["affected"], missed_target=10)
     } == {20, 80}
 
 

@@ -34,7 +34,7 @@ def loss_metric(scenario: Scenario) -> tuple[int, int]:
     day = scenario.incident.declared_at.date()
     selection = Selection(scenario.organisation, FULL_VISIBILITY, day, day, incident=scenario.incident.pk)
     loss_rate = aggregation.aggregate_metrics(selection)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
-    assert sum(case.good for case in aggregation.select_cases(selection, LOSS_RATE)) == loss_rate.matching
+    assert sum(case.is_in_numerator for case in aggregation.select_cases(selection, LOSS_RATE)) == loss_rate.matching
     return loss_rate.matching, loss_rate.cases
 
 

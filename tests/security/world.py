@@ -370,7 +370,10 @@ def _create_pending_update(tenant: Tenant, incident: Incident) -> dict[str, Any]
     """Create an approval rule for external updates and an update by the responder that awaits approval."""
     requirement = {"any_of": ["approver"], "needed": 1}
     rule = Rule.objects.create(
-        organisation=tenant.organisation, name="Words", kinds=[approval.KIND], required_approvers=requirement
+        organisation=tenant.organisation,
+        name="Words",
+        kinds=[approval.UPDATE_REQUEST_KIND],
+        required_approvers=requirement,
     )
     update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "We look."}
     policy_decision = approval.get_required_approval(incident, "stakeholder")

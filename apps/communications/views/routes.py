@@ -82,9 +82,7 @@ def route_list(request: Request) -> HttpResponse:
 
 
 def _get_channel_search_text(channel: Channel) -> str:
-    connection_name = channel.by
-    purposes = channel.carries
-    return " ".join((channel.name, connection_name, *purposes))
+    return " ".join((channel.name, channel.connection_name, *channel.contents))
 
 
 def _list_chats_with_groups(request: Request) -> list[Connection]:

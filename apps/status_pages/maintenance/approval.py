@@ -19,7 +19,7 @@ from apps.deployments.models import ReleaseWindow
 from apps.notifications.time_format import format_local_time
 from apps.status_pages.maintenance.publishing import Announcement, publish, save_revision
 from apps.status_pages.models import Component, Maintenance, PendingMaintenance
-from apps.status_pages.updates.approval import KIND as EXTERNAL_UPDATE_KIND
+from apps.status_pages.updates.approval import UPDATE_REQUEST_KIND
 from apps.timeline.audit_log import System
 
 KIND = "maintenance.announcement"
@@ -30,7 +30,7 @@ def get_required_approval(components: Sequence[Component]) -> PolicyDecision | N
     """Return the policy decision for announcing work on these components, or None if it needs no approval."""
     policy_decision = evaluate_policy(
         components[0].organisation_id,
-        kind=EXTERNAL_UPDATE_KIND,
+        kind=UPDATE_REQUEST_KIND,
         environments=[component.environment for component in components],
     )
     return None if policy_decision.needs_no_approval else policy_decision

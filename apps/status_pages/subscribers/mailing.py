@@ -42,6 +42,7 @@ from rollback_portal.sdk.capabilities.inbound_events import SupportsBounceReport
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import get_cause
 from rollback_portal.sdk.shared.emails import normalise_email, normalise_emails
+from rollback_portal.text import format_count
 
 SUBSCRIBER_KEY_PREFIX = "subscribers:"  # deduplication key prefix of subscriber emails
 BATCH_SIZE = 100  # recipients per notice
@@ -78,7 +79,7 @@ def email_subscribers(update: Update) -> int:
 
     recipient_count = len(recipients) + _resolve_for_past_subscribers(connection, locked_update)
     if recipient_count:
-        count_text = "1 subscriber" if recipient_count == 1 else f"{recipient_count} subscribers"
+        count_text = format_count(recipient_count, "subscriber")
         record_event(
             events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
         )
@@ -287,7 +288,6 @@ def _erase_addresses(notification: Notification) -> None:
 
 def count_emails_by_state(incident_id: UUID) -> dict[str, int]:
     """Count an incident's subscriber emails by state, with all pending ones under "on_its_way"."""
-    # Each notification is a batch of emails, and `subscribers` is its size.
     batches = Notification.objects.filter(incident=incident_id, subscriber_count__gt=0)
     counts = dict(batches.order_by("state").values_list("state").annotate(mails=Sum("subscriber_count")))
     pending_count = counts.pop("waiting", 0) + counts.pop("sending", 0)

@@ -1,4 +1,9 @@
-from apps.status_pages.updates.approval import KIND, describe_required_approvers, get_pending, get_required_approval
+from apps.status_pages.updates.approval import (
+    UPDATE_REQUEST_KIND,
+    describe_required_approvers,
+    get_pending,
+    get_required_approval,
+)
 from apps.status_pages.updates.fact_check import find_placeholders, list_data_losses
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates

@@ -32,7 +32,7 @@ from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction,
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Visibility
 
-KIND = "message.external"
+UPDATE_REQUEST_KIND = "message.external"
 SENDER_POLICY_NAME = "Updates require permission to send updates"
 DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
@@ -84,7 +84,7 @@ def _evaluate_policy(
     unfiltered_incident = copy_for_viewer(incident, FULL_VISIBILITY)
     return evaluate_policy(
         incident.organisation_id,
-        kind=KIND,
+        kind=UPDATE_REQUEST_KIND,
         severity=incident.approval_severity,
         environments=[*get_environments(unfiltered_incident), *removed_environments],
         impacts=incident.impacts,
@@ -138,7 +138,7 @@ def request_approval(
     title = f"{verb} {incident.reference} update for {audience_label}: {pending_update.text}"
     pending_update.approval_request = requests.request_approval(
         organisation=incident.organisation,
-        kind=KIND,
+        kind=UPDATE_REQUEST_KIND,
         title=title[:300],
         url=reverse("status_pages:pending_updates", args=[incident.pk]),
         subject=pending_update,
