@@ -36,8 +36,7 @@ EDITOR_ACTION = "changed the monitored environment or connection"
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
     """Return who could have caused a trigger to fire, as person ID → action, such as “filed a user report”."""
-    last_reading_at = trigger_state.at
-    breach_started_at = trigger_state.since or last_reading_at
+    breach_started_at = trigger_state.breach_started_at or trigger_state.at
     # User reports are counted shortly before the result is timestamped, so add a margin to miss none of them.
     earliest_count_at = breach_started_at - MAX_READING_GAP
     reports = get_counted_reports(watch.environment, trigger, earliest_count_at)

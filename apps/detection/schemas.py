@@ -37,7 +37,7 @@ class MonitorTrigger(ResponseSchema):
             text=trigger.description,
             value=reading.value if reading else None,
             reading=reading.text if reading else "",
-            since=reading.since if reading else None,
+            since=reading.breach_started_at if reading else None,
         )
 
 

@@ -56,8 +56,7 @@ class TriggerSummary:
             return "unknown"
         if self.last_reading.met:
             return "met"
-        breach_started_at = self.last_reading.since
-        return "high" if breach_started_at else "calm"
+        return "high" if self.last_reading.breach_started_at else "calm"
 
 
 @dataclass(frozen=True)

@@ -34,52 +34,62 @@ class MetricReading:
 
 @dataclass(frozen=True)
 class TriggerState:
-    """A trigger's last reading, the start of its continuous breach (`since`), and whether it is met."""
+    """A trigger's last reading, its current continuous breach, and whether it is met."""
 
     text: str
     at: datetime
     value: float | None = None
-    since: datetime | None = None
-    high_at: datetime | None = None
+    breach_started_at: datetime | None = None
+    last_breach_at: datetime | None = None
     met: bool = False
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> TriggerState:
         """Deserialize an entry of `Watch.trigger_states`."""
-        fields = dict(stored)
-        for name in ("at", "since", "high_at"):
-            fields[name] = datetime.fromisoformat(stored[name]) if stored[name] else None
-        return cls(**fields)
+        return cls(
+            text=stored["text"],
+            at=datetime.fromisoformat(stored["at"]),
+            value=stored.get("value"),
+            breach_started_at=datetime.fromisoformat(stored["since"]) if stored["since"] else None,
+            last_breach_at=datetime.fromisoformat(stored["high_at"]) if stored["high_at"] else None,
+            met=stored.get("met", False),
+        )
 
     def as_json(self) -> dict[str, object]:
         """Serialize the state for `Watch.trigger_states`."""
         return {
-            name: value.isoformat() if isinstance(value, datetime) else value for name, value in asdict(self).items()
+            "text": self.text,
+            "at": self.at.isoformat(),
+            "value": self.value,
+            "since": self.breach_started_at.isoformat() if self.breach_started_at else None,
+            "high_at": self.last_breach_at.isoformat() if self.last_breach_at else None,
+            "met": self.met,
         }
 
 
 def evaluate_trigger(
     trigger: Trigger, reading: MetricReading, previous: TriggerState | None, now: datetime
 ) -> TriggerState:
-    """Return the trigger's state after a new reading. It is met after `for_minutes` above its threshold (a breach).
-
-    The state's `since` and `high_at` are the times of the first and the latest reading of the current breach.
-    """
+    """Return the trigger's state after a new reading. It is met after `for_minutes` above its threshold (a breach)."""
     # Carry over the previous breach, unless its last reading above the threshold is too old.
     breach_start = None
     last_breach_at = None
-    if previous and previous.high_at and now - previous.high_at <= MAX_READING_GAP:
-        breach_start = previous.since
-        last_breach_at = previous.high_at
+    if previous and previous.last_breach_at and now - previous.last_breach_at <= MAX_READING_GAP:
+        breach_start = previous.breach_started_at
+        last_breach_at = previous.last_breach_at
 
     if reading.value is None or reading.threshold is None:  # missing data neither ends nor extends the breach
-        return TriggerState(reading.text, now, value=None, since=breach_start, high_at=last_breach_at)
+        return TriggerState(
+            reading.text, now, value=None, breach_started_at=breach_start, last_breach_at=last_breach_at
+        )
     if reading.value <= reading.threshold:  # ends any breach
         return TriggerState(reading.text, now, reading.value)
     breach_start = breach_start or now
     breach_duration = now - breach_start + reading.window  # the first reading already covered one window
     is_sustained = breach_duration >= timedelta(minutes=trigger.for_minutes or 0)
-    return TriggerState(reading.text, now, reading.value, since=breach_start, high_at=now, met=is_sustained)
+    return TriggerState(
+        reading.text, now, reading.value, breach_started_at=breach_start, last_breach_at=now, met=is_sustained
+    )
 
 
 def get_trigger_key(trigger: Trigger) -> str:

@@ -73,7 +73,7 @@ def handle_met_trigger(
     If `allow_auto_start` is False, approval is requested even when the rollback was approved in advance.
     """
     environment = watch.environment
-    breached_since = trigger_state.since or trigger_state.at  # the start of the breach, or else the latest reading
+    breached_since = trigger_state.breach_started_at or trigger_state.at
     if _is_already_handled(watch, breached_since):
         return None
 

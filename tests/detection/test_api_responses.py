@@ -25,7 +25,7 @@ def test_monitor_trigger_shows_mode_and_latest_reading(api, calm_scenario):
     monitor = api.post("/api/v1/monitors", body, content_type=JSON).json()
     key = monitor["triggers"][0]["key"]
     now = timezone.now()
-    reading = TriggerState("12.5% of requests fail.", now, value=12.5, since=now)
+    reading = TriggerState("12.5% of requests fail.", now, value=12.5, breach_started_at=now)
     Watch.objects.update(trigger_states={key: reading.as_json()}, checked_at=now)
 
     response = api.put(f"/api/v1/monitors/{monitor['id']}/triggers/{key}", {"mode": "suggest"}, content_type=JSON)
