@@ -56,7 +56,7 @@ TIME_TO_DETECTION = Metric(
     name="notice",
     title="Time to detect",
     description="Time from the start of the incident until it was declared. Excludes incidents with no start time.",
-    target_field="notice_minutes",
+    target_field="detect_minutes",
     default_target=5,
 )
 TIME_TO_DECISION = Metric(

@@ -9,7 +9,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow
 class Targets(OrganisationRow):
     """An organisation's overrides of the default targets. At most one row per organisation."""
 
-    notice_minutes = models.FloatField(null=True)
+    detect_minutes = models.FloatField(null=True, db_column="notice_minutes")
     decide_minutes = models.FloatField(null=True)
     recover_minutes = models.FloatField(null=True)
     close_minutes = models.FloatField(null=True)
