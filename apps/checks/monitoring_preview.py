@@ -87,8 +87,8 @@ def preview_monitoring(
     if not candidate.public_url:
         raise InvalidInputError("Enter a public URL to test.", field="public_url")
     if version_path is not None:
-        candidate.serving = {"path": "/" + version_path.lstrip("/")} if version_path else {}
-    candidate.probe = apply_change(environment.monitoring, change, candidate.public_url).to_stored()
+        candidate.version_endpoint = {"path": "/" + version_path.lstrip("/")} if version_path else {}
+    candidate.probe_settings = apply_change(environment.monitoring, change, candidate.public_url).to_stored()
     # Stored headers are bound to the saved origin, so another URL never receives them.
     headers = load_headers(environment)
     if change.headers is not None:

@@ -42,7 +42,7 @@ TYPICAL_INTERVAL = timedelta(minutes=1)  # how long a failed round is expected t
 MAX_ROUNDS_IN_FLIGHT = 2 * MAX_CONCURRENT_REQUESTS  # per process; the rest are left to other workers
 ERROR_RATE_WINDOW = timedelta(seconds=60)  # threshold crossings are evaluated over this window
 FOLLOW_UP_PERIOD = timedelta(minutes=15)  # how long checks that are not continuous go on after a release
-IS_CONTINUOUS = ~Q(environment__probe__contains={"continuous": False})
+IS_CONTINUOUS = ~Q(environment__probe_settings__contains={"continuous": False})
 
 
 @dataclass(frozen=True, eq=False)
@@ -233,7 +233,7 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
 def _is_failing(environment: Environment, errors: RoundTotals, was_failing: bool) -> bool:
     """Return True if the error rate is above the threshold. One failed round alone does not start a failure."""
     min_failed_rounds = 1 if was_failing else 2
-    return errors.percent > environment.error_limit_percent and errors.failed_rounds >= min_failed_rounds
+    return errors.percent > environment.error_threshold_percent and errors.failed_rounds >= min_failed_rounds
 
 
 @transaction.atomic
@@ -254,7 +254,7 @@ def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
         by=SYSTEM,
         incident=_get_active_incident_id(environment),
         environment=str(environment),
-        limit=f"{environment.error_limit_percent:g}%",
+        limit=f"{environment.error_threshold_percent:g}%",
         percent=f"{recent_errors.percent:.1f}%",
     )
 

@@ -32,7 +32,15 @@ from apps.timeline.models import Visibility as Audience
 MAX_LISTED_INCIDENTS = 10
 MAX_LISTED_ENVIRONMENTS = PAGE_SIZE  # page 2 of the full list continues it
 INCIDENT_FIELDS = ("number", "title", "severity", "state", "started_at", "next_update_at", "service", "environment")
-ENVIRONMENT_FIELDS = ("name", "kind", "public_url", "probe", "error_limit_percent", "live_since", "service__name")
+ENVIRONMENT_FIELDS = (
+    "name",
+    "kind",
+    "public_url",
+    "probe_settings",
+    "error_threshold_percent",
+    "live_since",
+    "service__name",
+)
 
 # An environment's rank in the list, most urgent first.
 UNHEALTHY, IN_INCIDENT, BAD_RELEASE, NOT_READY, AT_RISK, NORMAL = range(6)

@@ -62,7 +62,7 @@ def create_staging(
         name=STAGING,
         kind=STAGING,
         public_url=f"{simulator_info['site']['base_url']}/{organisation.slug}{STAGING}",
-        serving=production.serving,
+        version_endpoint=production.version_endpoint,
         connections={**dedicated_connections, **{binding.role: binding.connection for binding in shared_bindings}},
     )
     for release in staging_accounts["vercel"]["objects"]["deployments"]:

@@ -196,7 +196,7 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
         by=SYSTEM,
         name="production",
         public_url=simulator_info["site"]["base_url"] + simulated_site["path"],
-        serving=version_endpoint,
+        version_endpoint=version_endpoint,
         connections={
             role: connections.connect(organisation, slug, simulator_info) for role, slug in team.connections.items()
         },

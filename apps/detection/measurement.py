@@ -148,7 +148,7 @@ def _add_relative_threshold(
         trigger.above_baseline_percent or 0,
         unit=unit,
         sample_count=sample_count,
-        error_limit_percent=environment.error_limit_percent,
+        error_threshold_percent=environment.error_threshold_percent,
     )
     if threshold is None:
         reason = f"The baseline from {baseline.version} is 0, so this trigger cannot fire. Use an absolute threshold."

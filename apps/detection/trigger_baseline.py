@@ -103,7 +103,7 @@ def find_established_baseline(history: MetricHistory, environment: Environment) 
 
 
 def compute_threshold(
-    baseline: float, increase_percent: float, *, unit: str, sample_count: int | None, error_limit_percent: float
+    baseline: float, increase_percent: float, *, unit: str, sample_count: int | None, error_threshold_percent: float
 ) -> float | None:
     """Return the threshold `increase_percent` above `baseline`, or None if a zero baseline leaves it undefined."""
     relative_threshold = baseline * (1 + increase_percent / 100)
@@ -117,7 +117,7 @@ def compute_threshold(
 
     # An error rate. Any relative increase over 0% is still 0%, so a zero baseline gets an absolute threshold.
     if not sample_count:  # the number of requests is unknown or zero
-        return relative_threshold if baseline else error_limit_percent
+        return relative_threshold if baseline else error_threshold_percent
     threshold = relative_threshold if baseline else MIN_ERROR_INCREASE_PERCENT
     tolerated_percent = 100 * tolerated_errors / sample_count
     return max(threshold, tolerated_percent)

@@ -27,7 +27,7 @@ def build_url(environment: Environment, check: Mapping[str, object]) -> str:
 
 def get_version_path(environment: Environment) -> str:
     """Return the path of the version endpoint, or "" if there is none."""
-    return str(environment.serving.get("path") or HOME_PATH) if environment.serving else ""
+    return str(environment.version_endpoint.get("path") or HOME_PATH) if environment.version_endpoint else ""
 
 
 def list_paths(environment: Environment) -> list[str]:

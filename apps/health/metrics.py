@@ -37,7 +37,7 @@ def has_metric_source(environment: Environment) -> bool:
 
 def load_metric_sources(environment: Environment) -> list[MetricSource]:
     """Return the environment's metric sources with their credentials."""
-    threshold = environment.error_limit_percent
+    threshold = environment.error_threshold_percent
     sources = []
     for binding in _list_metric_bindings(environment):
         provider = registry.get_provider(binding.connection.provider)

@@ -148,7 +148,7 @@ def _iter_synthetic_measurements(
         errors = errors_by_environment.get(environment.pk)
         if errors is None:
             continue
-        threshold = environment.error_limit_percent
+        threshold = environment.error_threshold_percent
         text = f"{format_percent(errors.percent)} error rate ({errors.description}, threshold {threshold:g}%)"
         position = "above" if errors.percent > threshold else "within"
         summary = f"The error rate is {position} the threshold"

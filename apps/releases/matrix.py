@@ -208,7 +208,7 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
     traffic_shares = environment.host_report.get("shares") or {}
     percent = traffic_shares.get(deployment.reference) or None
     # After a rollback, a pin blocks new releases. Show it only if the hosting provider enforces it too.
-    enforced_pins = [pin for pin in environment.open_pins if pin.holds]
+    enforced_pins = [pin for pin in environment.open_pins if pin.is_enforced_by_provider]
     pinned_deployments = [get_held_deployment(environment, pin) for pin in enforced_pins]
     return MatrixCell(
         release,

@@ -39,7 +39,7 @@ class ProductionSummary:
     environment: Environment
     live: Deployment | None
     is_pinned: bool
-    is_held: bool  # the hosting provider enforces the pin
+    is_pinned_by_provider: bool
     rollback_target: Deployment | None
     live_status: LiveStatus
 
@@ -85,7 +85,7 @@ def get_production_environments(
     environments = (
         filter_by_visibility(production, visibility).select_related("service").order_by("service__name", "name", "pk")
     )
-    return environments.defer("host_report", "url_report", "serving", "service__description")
+    return environments.defer("host_report", "url_report", "version_endpoint", "service__description")
 
 
 def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
@@ -119,7 +119,7 @@ def _build_target_id() -> Coalesce:
 @database_function(Environment, JSONField())
 def _build_pin_subquery() -> Subquery:
     open_pins = Pin.objects.filter(environment=OuterRef("pk"), lifted_at=None)
-    return Subquery(open_pins.values_list(JSONObject(holds="holds")))
+    return Subquery(open_pins.values_list(JSONObject(holds="is_enforced_by_provider")))
 
 
 def _build_summary(environment: Any, deployments_by_id: Mapping[UUID, Deployment]) -> ProductionSummary:
@@ -131,12 +131,11 @@ def _build_summary(environment: Any, deployments_by_id: Mapping[UUID, Deployment
     if stuck_newer_release and get_eligibility(environment.live).is_eligible:
         rollback_target = environment.live  # a rollback would cancel that rollout
     pin = environment.open_pin  # after a rollback, blocks other releases at the deploy gate
-    is_enforced_by_provider = bool(pin and pin["holds"])
     return ProductionSummary(
         environment=environment,
         live=environment.live,
         is_pinned=pin is not None,
-        is_held=is_enforced_by_provider,
+        is_pinned_by_provider=bool(pin and pin["holds"]),
         rollback_target=rollback_target,
         live_status=get_live_status(environment),
     )

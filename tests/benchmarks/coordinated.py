@@ -85,7 +85,7 @@ class Company:
             name=name,
             kind="production",
             public_url=f"{self.simulators.get_url('site')}/{name}",
-            serving={"path": "/health", "header": "x-deployment-id"},
+            version_endpoint={"path": "/health", "header": "x-deployment-id"},
             connections={"hosting": hosting},
         )
         for index, version in enumerate(VERSIONS):

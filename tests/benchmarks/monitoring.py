@@ -104,7 +104,7 @@ def create_template(simulators: Simulators, server_url: str) -> Environment:
     environment = EnvironmentFactory(
         service__organisation=hosting.organisation,
         public_url=f"{server_url}/site/shop",
-        serving={"path": "/health", "header": "x-deployment-id"},
+        version_endpoint={"path": "/health", "header": "x-deployment-id"},
         connections={"hosting": hosting},
     )
     host_polling.poll_due()

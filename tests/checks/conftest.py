@@ -18,7 +18,9 @@ GOOD_DEPLOYMENT_ID = "dpl_4Hc9nWbK"
 def environment(db, provider_simulators):
     """Production, with its public URL on the simulated site, where the broken release v2.31.0 is live."""
     site = f"{provider_simulators.get_url('site')}/motion-mavericks"
-    return create_production_environment(public_url=site, serving={"path": "/api/health", "header": "x-version"})
+    return create_production_environment(
+        public_url=site, version_endpoint={"path": "/api/health", "header": "x-version"}
+    )
 
 
 @pytest.fixture

@@ -42,7 +42,7 @@ def create_rounds(environment, *failures, every=10, requests=10, ago=0):
 
 
 def test_round_records_failures_latency_and_version(environment):
-    environment.probe = {"paths": ["/share/probe"], "times": 20}
+    environment.probe_settings = {"paths": ["/share/probe"], "times": 20}
     probe_round = probe_environment(environment)
     assert (probe_round.requests, probe_round.version) == (20, "v2.31.0")
     assert 0 < probe_round.failures < 20
@@ -78,7 +78,7 @@ def test_round_counts_the_page_behind_a_redirect(environment, tmp_path, monkeypa
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     with serve_site(tmp_path) as site:
         site.redirects, site.status = {"/": location}, status
-        environment.public_url, environment.probe, environment.serving = site.url, {}, {}
+        environment.public_url, environment.probe_settings, environment.version_endpoint = site.url, {}, {}
         probe_round = probe_environment(environment)
     assert (probe_round.requests, probe_round.failures) == counts
     assert probe_round.detail.partition(". ")[0] == detail
@@ -88,7 +88,7 @@ def test_round_reads_the_version_behind_a_redirect(environment, tmp_path, monkey
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     with serve_site(tmp_path) as site:
         site.redirects, site.body = {"/version": "/version/"}, b'{"version": "v7"}'
-        environment.public_url, environment.serving = site.url, {"path": "/version", "json": "version"}
+        environment.public_url, environment.version_endpoint = site.url, {"path": "/version", "json": "version"}
         assert probe_environment(environment).version == "v7"
 
 
@@ -114,7 +114,7 @@ def test_concurrent_workers_run_one_round(environment):
 
 @pytest.mark.parametrize("every", [None, 3, 1e300, -5, "soon", [1]])
 def test_invalid_probe_settings_keep_interval_in_bounds(environment, every):
-    environment.probe = {"every_seconds": every, "paths": "x", "times": "many"}
+    environment.probe_settings = {"every_seconds": every, "paths": "x", "times": "many"}
     environment.save()
     assert run_due_probes() == 1
     clock = Probe.objects.get()
@@ -133,7 +133,10 @@ def test_late_probe_does_not_drift(environment):
 def test_query_count_is_independent_of_probe_count(environment):
     for slug in ("b", "c", "d"):
         create_production_environment(
-            environment.organisation, slug, public_url=environment.public_url, serving=environment.serving
+            environment.organisation,
+            slug,
+            public_url=environment.public_url,
+            version_endpoint=environment.version_endpoint,
         )
     for _ in range(2):  # warm up: the second round confirms the first one's observation
         Probe.objects.update(next_at=timezone.now())
@@ -258,7 +261,7 @@ def test_environment_is_healthy_only_with_recent_rounds_within_limit(environment
 
 
 def test_infrequent_probe_is_not_stale_between_rounds(environment):
-    environment.probe = {"every_seconds": 300}
+    environment.probe_settings = {"every_seconds": 300}
     create_rounds(environment, 0, ago=400)
     assert get_health(environment).state == "in_order"
 

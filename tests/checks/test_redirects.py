@@ -172,10 +172,10 @@ def test_error_rate_counts_the_page_behind_a_redirect(environment, site, status,
 def test_version_is_read_behind_a_redirect(environment, site):
     site.redirects = {"/version": "/version/"}
     site.body = b'{"version": "v7"}'
-    environment.serving = {"path": "/version", "json": "version"}
+    environment.version_endpoint = {"path": "/version", "json": "version"}
     assert served_version.fetch_version(environment).version == "v7"
 
-    environment.serving = {"path": "/version", "header": "x-version"}
+    environment.version_endpoint = {"path": "/version", "header": "x-version"}
     assert served_version.fetch_version(environment).status == 302
 
 

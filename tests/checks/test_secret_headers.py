@@ -17,7 +17,9 @@ SECRET = "bypass-4f53cda18c2b"
 @pytest.fixture
 def protected(shop):
     change = MonitoringChange(paths=["/cart"], headers={"x-bypass": SECRET})
-    return change_environment(shop, by=SYSTEM, monitoring=change, serving={"path": "/version", "header": "x-version"})
+    return change_environment(
+        shop, by=SYSTEM, monitoring=change, version_endpoint={"path": "/version", "header": "x-version"}
+    )
 
 
 def test_every_kind_of_probe_sends_the_headers(protected, site):

@@ -13,7 +13,7 @@ from tests.incidents.factories import create_live_deployment
 
 def test_version_is_read_from_header_or_json(environment):
     assert fetch_version(environment).version == "v2.31.0"
-    environment.serving = {"path": "/api/health", "json": "version"}
+    environment.version_endpoint = {"path": "/api/health", "json": "version"}
     assert fetch_version(environment).version == "v2.31.0"
 
 
@@ -33,9 +33,9 @@ def test_unavailable_version_is_unreadable(environment, provider_simulators):
     target = create_live_deployment(environment, "v2.30.4", 100)
     provider_simulators.inject_fault("reset_before", slug="site", reads=True)
     assert check_serving(environment, target).proof == "unreadable"
-    environment.serving = {"path": "/api/health", "header": "x-nothing"}
+    environment.version_endpoint = {"path": "/api/health", "header": "x-nothing"}
     assert check_serving(environment, target).proof == "unreadable"
-    environment.serving = {}
+    environment.version_endpoint = {}
     assert fetch_version(environment).version is None
 
 

@@ -55,7 +55,7 @@ def test_environment_stores_connections_by_role(mavericks: Organisation, ada: Pe
         by=ada,
         name="production",
         public_url="https://portal.example/",
-        serving={"path": "/api/health", "json": "version"},
+        version_endpoint={"path": "/api/health", "json": "version"},
         connections={"hosting": hosting},
     )
 
@@ -86,7 +86,7 @@ def test_connection_cannot_fill_role_unsupported_by_provider(mavericks: Organisa
 )
 def test_invalid_version_source_reports_field(mavericks: Organisation, serving: dict[str, str], field: str) -> None:
     with pytest.raises(InvalidInputError) as exc_info:
-        EnvironmentFactory(service=ServiceFactory(organisation=mavericks), serving=serving)
+        EnvironmentFactory(service=ServiceFactory(organisation=mavericks), version_endpoint=serving)
 
     assert exc_info.value.extra["field"] == field
 
@@ -111,7 +111,7 @@ def test_environment_connections_can_be_added_replaced_and_removed(production: E
     assert production.connections.get().connection == second_connection
     change(production, by=ada, connections={"hosting": None})
     # This call changes nothing, so it adds no audit event.
-    change(production, by=ada, connections={"hosting": None}, serving={})
+    change(production, by=ada, connections={"hosting": None}, version_endpoint={})
 
     production.refresh_from_db()
     assert (production.public_url, production.connections.count()) == ("https://portal.example", 0)

@@ -158,7 +158,10 @@ def test_headers_are_encrypted_and_survive_key_rotation(production, patch, setti
     settings.ENCRYPTION_KEYS = [new_key]
 
     production.refresh_from_db()
-    assert SECRET not in f"{response.content} {list_changes()} {production.probe} {MonitoringHeaders.objects.values()}"
+    assert (
+        SECRET
+        not in f"{response.content} {list_changes()} {production.probe_settings} {MonitoringHeaders.objects.values()}"
+    )
     headers = load_headers(production)
     assert headers.values == {"X-Bypass": SECRET}
     assert headers.applies_to(f"{SITE}:443/cart")

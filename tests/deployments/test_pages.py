@@ -55,7 +55,7 @@ def test_service_and_environment_can_be_created_by_form(mavericks: Organisation,
 
     assert environment_response["Location"] == "/services/portal/"
     environment = Environment.objects.get()
-    assert environment.serving == {"path": "/api/health", "json": "version"}
+    assert environment.version_endpoint == {"path": "/api/health", "json": "version"}
     assert environment.connections.get().connection == hosting
     assert "Vercel portal" in get_text(admin.get("/services/portal/"))
 
@@ -143,8 +143,7 @@ def test_page_shows_production_is_pinned(production: Environment, commander: Cli
     assert "Production was rolled back to v2.30.4" in page
     assert "Could not determine whether auto-promotion is off at the hosting provider." in page
 
-    # holds=True records that the host confirmed auto-promotion is off.
-    production.pins.update(holds=True)
+    production.pins.update(is_enforced_by_provider=True)
     page = get_text(commander.get("/services/portal/"))
     assert "Releases to production are blocked." in page
     assert "until someone rolls forward" in page

@@ -53,7 +53,7 @@ def assert_started_automatically(expected):
 
 @pytest.mark.parametrize(
     ("setting", "starts"),
-    [("public_url", False), ("serving", False), ("connections", False), ("verification_minutes", True)],
+    [("public_url", False), ("version_endpoint", False), ("connections", False), ("verification_minutes", True)],
 )
 def test_failure_after_a_change_to_what_is_measured_needs_approval(calm_scenario, watch, setting, starts):
     environment = calm_scenario.environment
@@ -62,7 +62,7 @@ def test_failure_after_a_change_to_what_is_measured_needs_approval(calm_scenario
     )
     values = {
         "public_url": f"{environment.public_url}/broken",
-        "serving": {"path": "/broken", "header": "x-deployment-id"},
+        "version_endpoint": {"path": "/broken", "header": "x-deployment-id"},
         "connections": {"errors": metrics},
         "verification_minutes": 2,
     }

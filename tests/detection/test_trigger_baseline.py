@@ -183,4 +183,6 @@ def test_history_is_bounded_and_restarts_with_another_source():
     ],
 )
 def test_threshold_has_a_floor_for_error_metrics(baseline, unit, sample_count, threshold):
-    assert compute_threshold(baseline, 100, unit=unit, sample_count=sample_count, error_limit_percent=7) == threshold
+    assert (
+        compute_threshold(baseline, 100, unit=unit, sample_count=sample_count, error_threshold_percent=7) == threshold
+    )

@@ -89,7 +89,7 @@ def _create_slot(organisation: Organisation, commander: Person, slot: dict[str, 
         by=SYSTEM,
         name="production",
         public_url=f"{base_url}/site/{slot['name']}",
-        serving={"path": "/health", "header": "x-deployment-id"},
+        version_endpoint={"path": "/health", "header": "x-deployment-id"},
         connections=connections,
     )
     for number, version in enumerate(slot["versions"]):

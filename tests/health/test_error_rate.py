@@ -35,7 +35,7 @@ def test_only_a_recovered_outage_is_dropped(requests, interval_seconds, newest_f
 
 @pytest.mark.parametrize(("seconds_live", "failures"), [(20, 1), (30, 0)])
 def test_warm_up_counts_only_until_it_ends(seconds_live, failures):
-    environment = Environment(live_since=NOW, probe={"warm_up_seconds": 30})
+    environment = Environment(live_since=NOW, probe_settings={"warm_up_seconds": 30})
     rounds = [build_round(environment, [], NOW + timedelta(seconds=seconds), "") for seconds in (seconds_live, 10)]
     samples = [ErrorSample(1, count, row.at, row.live_since) for count, row in enumerate(rounds)]
 

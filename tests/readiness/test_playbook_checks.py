@@ -43,7 +43,7 @@ def site(scenario):
     with ThreadingHTTPServer(("127.0.0.1", 0), SiteHandler) as server:
         server.status, server.paths = 404, []
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        Environment.objects.update(public_url=f"http://127.0.0.1:{server.server_port}", serving={})
+        Environment.objects.update(public_url=f"http://127.0.0.1:{server.server_port}", version_endpoint={})
         Deployment.objects.update(verification_state="verified")
         incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
         rechecks.create_missing_rows([scenario.environment.pk])
@@ -90,8 +90,8 @@ def test_check_waits_for_a_healthy_settled_release(scenario, site, check, monkey
         (Environment.objects, {"desired": scenario.good}, {"desired": None}),
         (
             Environment.objects,
-            {"probe": {"warm_up_seconds": 600}, "live_since": timezone.now() - timedelta(minutes=1)},
-            {"probe": {}},
+            {"probe_settings": {"warm_up_seconds": 600}, "live_since": timezone.now() - timedelta(minutes=1)},
+            {"probe_settings": {}},
         ),
         (Deployment.objects, {"verification_state": "inconclusive"}, {"verification_state": "verified"}),
     ]
@@ -116,7 +116,7 @@ def test_pass_is_repeated_rarely_or_after_a_change(scenario, site, check):
         assert check(hours=hours) == ["ready"]
     assert len(site.paths) == 2
 
-    Environment.objects.update(probe={"continuous": False})
+    Environment.objects.update(probe_settings={"continuous": False})
     check(days=3)
     assert len(site.paths) == 2
     Environment.objects.update(live=scenario.good)
@@ -125,7 +125,7 @@ def test_pass_is_repeated_rarely_or_after_a_change(scenario, site, check):
 
 
 def test_environment_without_regular_requests_gets_few_retries(site, check):
-    Environment.objects.update(probe={"continuous": False})
+    Environment.objects.update(probe_settings={"continuous": False})
     for minutes in (0, 1, 3, 10, 60, 300):
         check(minutes=minutes)
     assert len(site.paths) == 2

@@ -70,7 +70,9 @@ def test_rollback_observed_while_in_progress_keeps_its_pin(
     live = poll_host(hosted_environment).live
 
     assert live.reference == target
-    assert list(hosted_environment.pins.values_list("deployment", "holds", "lifted_at")) == [(live.pk, True, None)]
+    assert list(hosted_environment.pins.values_list("deployment", "is_enforced_by_provider", "lifted_at")) == [
+        (live.pk, True, None)
+    ]
     bad.refresh_from_db()
     assert bad.rolled_back_by
 

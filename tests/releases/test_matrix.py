@@ -68,7 +68,7 @@ def test_matrix_has_a_state_for_each_release_and_environment(regions: Any, ivo: 
         organisation=eu.organisation, environment=us, deployment=us.deployments.get(version="v2"), since=timezone.now()
     )
     Environment.objects.filter(pk=us.pk).update(desired=deploy(us, 4))
-    us.pins.update(holds=True)
+    us.pins.update(is_enforced_by_provider=True)
 
     matrix = make_api_client(ivo).get("/api/v1/services/portal/matrix").json()
 

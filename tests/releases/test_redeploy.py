@@ -140,7 +140,7 @@ def test_deployment_freeze_blocks_approved_redeployment(pinned: Environment, ivo
 
 @pytest.mark.parametrize("holds", [True, False])
 def test_approvers_see_whether_the_release_needs_a_roll_forward(pinned, ivo, tess, holds) -> None:
-    pinned.pins.update(holds=holds)
+    pinned.pins.update(is_enforced_by_provider=holds)
     facts = {fact.label: fact.text for fact in get_facts(request_redeploy(pinned, ivo))}
     assert ("rolls forward" in facts["Effect of approval"]) is holds
 

@@ -192,7 +192,7 @@ def _create_scenario_objects(outside: Any) -> tuple[Any, ...]:
     environment = EnvironmentFactory(
         service=service,
         public_url=f"{outside.get_url('site')}/motion-mavericks",
-        serving={"path": "/api/health", "header": "x-deployment-id"},
+        version_endpoint={"path": "/api/health", "header": "x-deployment-id"},
         connections=connections,
     )
     good_release, bad_release = (

@@ -176,7 +176,7 @@ def _create_rows(outside: Any, accounts: dict[str, Any]) -> tuple[Any, ...]:
             name=environment_name,
             kind="production",
             public_url=f"{outside.get_url('site')}/{name}",
-            serving={"path": "/health", "header": "x-deployment-id"},
+            version_endpoint={"path": "/health", "header": "x-deployment-id"},
             connections={"hosting": hosting},
         )
         for index, version in enumerate(VERSIONS):

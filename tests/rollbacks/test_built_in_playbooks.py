@@ -93,7 +93,7 @@ def environment_factory(world: Simulators, db: None, fast_engine: None) -> Calla
             name=str(case),
             kind=case.kind,
             public_url=template.public_url,
-            serving=template.serving,
+            version_endpoint=template.version_endpoint,
             connections={link.role: link.connection for link in template.connections.select_related("connection")},
         )
         account = world.describe()["vercel"]["organisations"][case.team]

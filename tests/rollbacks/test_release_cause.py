@@ -72,7 +72,7 @@ def server(scenario, tmp_path, monkeypatch):
     (tmp_path / "broken").touch()
     connection = create_script_connection(create_enrolled_runner(scenario.organisation))
     EnvironmentConnection.objects.filter(role="hosting").update(connection=connection)
-    Environment.objects.update(serving={})
+    Environment.objects.update(version_endpoint={})
     scenario.incident.refresh_from_db()
     script_server = Server(scenario, tmp_path)
     script_server.poll()

@@ -137,7 +137,7 @@ def test_every_check_goes_through_a_real_runner(site, start_runner):
     assert run_check(environment, {"path": "/health", "contains": "ok", "failing_percent": 0}).passed
     assert run_check(environment, {"path": "/health", "method": "POST"}).passed is None
     assert take_sample(environment).requests == 1
-    environment.serving = {"path": "/version", "header": "x-version"}
+    environment.version_endpoint = {"path": "/version", "header": "x-version"}
     assert served_version.fetch_version(environment).version == "v1"
     assert not RunnerJob.objects.exists()
     assert Event.objects.count() == event_count

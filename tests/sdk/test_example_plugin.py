@@ -49,7 +49,7 @@ def test_installed_plugin_passes_connection_check_and_rolls_back(scenario: Scena
         scenario.environment,
         by=SYSTEM,
         public_url=acme_api.url,
-        serving={"path": "/version", "json": "release"},
+        version_endpoint={"path": "/version", "json": "release"},
         connections={"hosting": connection},
     )
     environment = host_polling.poll_host_now(scenario.environment)

@@ -23,7 +23,9 @@ from apps.timeline.models import Event
 @event_handler("announce blocked deployments", DEPLOYMENT_BLOCKED)
 def announce_blocked_deployment(event: Event) -> None:
     """Notify whoever deployed, requested the redeployment or rolled back, and others if none of them can act."""
-    pin = Pin.objects.filter(pk=event.details["pin"], lifted_at=None, holds=True, environment__archived_at=None).first()
+    pin = Pin.objects.filter(
+        pk=event.details["pin"], lifted_at=None, is_enforced_by_provider=True, environment__archived_at=None
+    ).first()
     if pin is None:
         return
     environment = pin.environment

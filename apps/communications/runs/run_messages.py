@@ -179,7 +179,7 @@ def describe_deploy_block(run: Rollback) -> list[str]:
     ]
     if environment.hold_reason:
         lines.append(environment.hold_reason)
-    elif pin.holds:
+    elif pin.is_enforced_by_provider:
         lines.append(f"Even then, {environment.name} stays on {pin.deployment.version} until someone rolls forward.")
     return lines
 

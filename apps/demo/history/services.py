@@ -66,7 +66,7 @@ def create_production(
         name=region,
         kind="production",
         public_url=site_base_url + site["path"],
-        serving=main_environment.serving,  # how to read the live version from the public URL
+        version_endpoint=main_environment.version_endpoint,
         connections={"hosting": hosting, "chat": main_environment.connections.get(role="chat").connection},
         monitoring=MonitoringChange(
             paths=spec.probe_paths, interval_seconds=PROBE_INTERVAL_SECONDS, requests_per_path=REQUESTS_PER_ROUND

@@ -32,8 +32,8 @@ from apps.timeline.isolation.foreign_keys import (
 class Environment(OrganisationRow):
     """Where a service runs: its public URL, how to read its live version, and the connections that change it.
 
-    - `serving` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
-    - `probe` and `error_limit_percent` store the monitoring settings. Read them through `monitoring`.
+    - `version_endpoint` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
+    - `probe_settings` and `error_threshold_percent` store the monitoring settings. Read them through `monitoring`.
       `monitoring_revision` counts the changes to them, to the public URL and to the version endpoint.
     - `host_report` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
       "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
@@ -55,9 +55,11 @@ class Environment(OrganisationRow):
     former_names = ArrayField(models.SlugField(max_length=60), default=list, db_default=[])  # maintained by a trigger
     kind = models.CharField(max_length=40, default="production")
     public_url = models.URLField(max_length=500, blank=True)
-    serving = models.JSONField(default=dict, blank=True)
-    probe = models.JSONField(default=dict, blank=True)
-    error_limit_percent = models.FloatField(default=DEFAULT_ERROR_THRESHOLD_PERCENT)
+    version_endpoint = models.JSONField(default=dict, blank=True, db_column="serving")
+    probe_settings = models.JSONField(default=dict, blank=True, db_column="probe")
+    error_threshold_percent = models.FloatField(
+        default=DEFAULT_ERROR_THRESHOLD_PERCENT, db_column="error_limit_percent"
+    )
     monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)
     verification_minutes = models.PositiveSmallIntegerField(
         default=DEFAULT_VERIFICATION_MINUTES, db_default=DEFAULT_VERIFICATION_MINUTES
@@ -106,12 +108,12 @@ class Environment(OrganisationRow):
 
     @property
     def monitoring(self) -> Monitoring:
-        return Monitoring.from_stored(self.probe or {}, self.error_limit_percent)
+        return Monitoring.from_stored(self.probe_settings or {}, self.error_threshold_percent)
 
     @property
     def has_version_check(self) -> bool:
         """Whether the served version can be read from the public URL."""
-        return bool(self.serving and self.public_url)
+        return bool(self.version_endpoint and self.public_url)
 
     @property
     def is_production(self) -> bool:

@@ -39,7 +39,7 @@ class Monitoring:
 
     @classmethod
     def from_stored(cls, probe: Mapping[str, object], error_threshold_percent: float) -> Monitoring:
-        """Read `Environment.probe`. Earlier versions did not validate it, so an invalid value gives the default."""
+        """Read `Environment.probe_settings`. An invalid value, which earlier versions accepted, gives the default."""
         interval_seconds = _get_number(probe, "every_seconds", DEFAULT_INTERVAL_SECONDS)
         return cls(
             paths=_get_strings(probe, "paths"),
@@ -58,7 +58,7 @@ class Monitoring:
         return round(SECONDS_PER_DAY / self.interval_seconds)
 
     def to_stored(self) -> dict[str, object]:
-        """Return the value of `Environment.probe`. The error threshold has its own column."""
+        """Return the value of `Environment.probe_settings`. The error threshold has its own column."""
         return {
             "paths": list(self.paths),
             "every_seconds": self.interval_seconds,

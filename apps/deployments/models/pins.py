@@ -14,15 +14,13 @@ from apps.timeline.isolation.foreign_keys import (
 
 
 class Pin(OrganisationRow):
-    """After a rollback, blocks other versions at the deploy gate until a redeployment is approved or rolled forward.
-
-    `holds` is whether the hosting provider also holds new releases back (built but not promoted); null if unknown.
-    """
+    """After a rollback, blocks other versions at the deploy gate until a redeployment is approved or rolled forward."""
 
     environment = TenantForeignKey("deployments.Environment", related_name="pins")
     deployment = TenantForeignKey(Deployment, related_name="+")
     rollback_id = models.UUIDField(null=True)
-    holds = models.BooleanField(null=True)
+    # The hosting provider then builds new releases but does not promote them. Null if unknown.
+    is_enforced_by_provider = models.BooleanField(null=True, db_column="holds")
     exempt_deployment_ids = ArrayField(models.UUIDField(), default=list, db_default=[])  # if the rollback did not help
     since = models.DateTimeField()
     lifted_at = models.DateTimeField(null=True)

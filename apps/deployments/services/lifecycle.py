@@ -85,7 +85,7 @@ def create_environment(
     name: str,
     kind: str = "production",
     public_url: str = "",
-    serving: Mapping[str, object] | None = None,
+    version_endpoint: Mapping[str, object] | None = None,
     connections: Mapping[str, Connection] | None = None,
     verification_minutes: int = DEFAULT_VERIFICATION_MINUTES,
     requires_verification_in: Environment | None = None,
@@ -106,7 +106,7 @@ def create_environment(
         name=validation.clean_slug(name, "name"),
         kind=parse_kind(kind),
         public_url=validation.clean_public_url(public_url, connections.get("hosting")),
-        serving=validation.clean_version_endpoint(serving),
+        version_endpoint=validation.clean_version_endpoint(version_endpoint),
         verification_minutes=validation.clean_verification_minutes(verification_minutes),
         requires_rollback_readiness=requires_rollback_readiness,
     )
@@ -142,7 +142,7 @@ def change_environment(
     name: str | None = None,
     kind: str | None = None,
     public_url: str | None = None,
-    serving: Mapping[str, object] | None = None,
+    version_endpoint: Mapping[str, object] | None = None,
     connections: Mapping[str, Connection | None] | None = None,
     verification_minutes: int | None = None,
     requires_verification_in: Environment | Literal["unchanged"] | None = "unchanged",
@@ -163,12 +163,12 @@ def change_environment(
     if name is not None:
         rename_environment(environment, name, by=by)
     changes = []
-    old_kind, old_url, old_threshold = environment.kind, environment.public_url, environment.error_limit_percent
+    old_kind, old_url, old_threshold = environment.kind, environment.public_url, environment.error_threshold_percent
     old_sources = _get_sources(environment)  # its URLs and connections, so that the event can list the changed ones
     if kind is not None:
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
     changes += _set_public_url(environment, public_url, connections or {})
-    changes += _set_verification_settings(environment, serving, verification_minutes)
+    changes += _set_verification_settings(environment, version_endpoint, verification_minutes)
     monitoring_changes = save_monitoring(environment, monitoring or MonitoringChange(), old_url=old_url)
     changes += monitoring_changes
     if requires_verification_in != "unchanged":
@@ -183,9 +183,11 @@ def change_environment(
             changed_sources.append(MONITORING_SOURCE)
         if monitoring_changes or PUBLIC_URL_SOURCE in changed_sources:
             environment.monitoring_revision += 1
-        environment.save(update_fields=["kind", "public_url", "serving", "verification_minutes", "monitoring_revision"])
+        environment.save(
+            update_fields=["kind", "public_url", "version_endpoint", "verification_minutes", "monitoring_revision"]
+        )
         details: dict[str, DetailValue] = {"changes": ", ".join(changes), "sources": changed_sources}
-        if environment.error_limit_percent != old_threshold:
+        if environment.error_threshold_percent != old_threshold:
             details[PREVIOUS_THRESHOLD_KEY] = old_threshold
         record_event(events.ENVIRONMENT_CHANGED, environment, details, by=by, **get_environment_names(environment))
         selectors = [Selector(EntryKind.CONNECTION, environment.pk, role) for role in connections or {}]
@@ -232,14 +234,14 @@ def _set_public_url(
 
 
 def _set_verification_settings(
-    environment: Environment, serving: Mapping[str, object] | None, minutes: int | None
+    environment: Environment, version_endpoint: Mapping[str, object] | None, minutes: int | None
 ) -> list[str]:
     """Validate and set the values that are not None, without saving. Return a description of each change."""
     changes = []
-    if serving is not None:
-        version_endpoint = validation.clean_version_endpoint(serving)
-        if version_endpoint != environment.serving:
-            environment.serving = version_endpoint
+    if version_endpoint is not None:
+        endpoint = validation.clean_version_endpoint(version_endpoint)
+        if endpoint != environment.version_endpoint:
+            environment.version_endpoint = endpoint
             changes.append("version endpoint")
     if minutes is not None and minutes != environment.verification_minutes:
         _keep_window_of_past_periods(environment)
@@ -297,7 +299,7 @@ def _set_readiness_requirement(environment: Environment, is_required: bool | Non
 def _get_sources(environment: Environment) -> dict[str, object]:
     """Return where the environment's data comes from: its public URL, and the connection of each role."""
     connection_ids = dict(environment.connections.values_list("role", "connection"))
-    return {PUBLIC_URL_SOURCE: [environment.public_url, environment.serving], **connection_ids}
+    return {PUBLIC_URL_SOURCE: [environment.public_url, environment.version_endpoint], **connection_ids}
 
 
 def _list_changed_sources(environment: Environment, old_sources: Mapping[str, object]) -> list[str]:

@@ -109,9 +109,9 @@ def save_monitoring(environment: Environment, change: MonitoringChange, *, old_u
         reason = " because the public URL has another origin" if has_new_origin else ""
         changes.append(f"secret headers removed{reason}")
     if changes:
-        environment.probe = new.to_stored()
-        environment.error_limit_percent = new.error_threshold_percent
-        environment.save(update_fields=["probe", "error_limit_percent"])
+        environment.probe_settings = new.to_stored()
+        environment.error_threshold_percent = new.error_threshold_percent
+        environment.save(update_fields=["probe_settings", "error_threshold_percent"])
     return changes
 
 

@@ -222,7 +222,7 @@ class EnvironmentForm(MonitoringForm):
                 name=values["name"],
                 kind=values["kind"],
                 public_url=values["public_url"],
-                serving=self._get_version_endpoint(),
+                version_endpoint=self._get_version_endpoint(),
                 connections=connections_by_role,
                 verification_minutes=values["verification_minutes"] or DEFAULT_VERIFICATION_MINUTES,
                 monitoring=self.get_monitoring_change(),
@@ -258,8 +258,7 @@ class EditEnvironmentForm(EnvironmentForm):
     )
 
     def __init__(self, environment: Environment, data: QueryDict | None = None) -> None:
-        # `serving` configures the endpoint that reports which version is live.
-        initial = {f"serving_{name}": value for name, value in environment.serving.items()}
+        initial = {f"serving_{name}": value for name, value in environment.version_endpoint.items()}
         initial |= {f"connections_{binding.role}": binding.connection_id for binding in environment.connections.all()}
         initial["name"] = environment.name
         initial["public_url"] = environment.public_url
@@ -302,7 +301,7 @@ class EditEnvironmentForm(EnvironmentForm):
                 name=self.cleaned_data["name"] or None,
                 kind=self.cleaned_data["kind"] or None,
                 public_url=self.cleaned_data["public_url"],
-                serving=self._get_version_endpoint(),
+                version_endpoint=self._get_version_endpoint(),
                 connections=self._get_selected_connections(),
                 verification_minutes=self.cleaned_data["verification_minutes"],
                 requires_verification_in=verification_environment if has_requirement_field else "unchanged",

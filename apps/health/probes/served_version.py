@@ -28,9 +28,9 @@ class VersionReading:
 def fetch_version(environment: Environment) -> VersionReading:
     """Fetch the version that the environment is serving. On failure, the result has a reason and no version.
 
-    `environment.serving` gives the URL `path` and the response `header` or `json` path that contains the version.
+    `environment.version_endpoint` gives the URL `path`, and the `header` or `json` path that has the version.
     """
-    endpoint = environment.serving or {}
+    endpoint = environment.version_endpoint or {}
     url = build_url(environment, endpoint)
     has_version_source = endpoint.get("header") or endpoint.get("json")
     if not url or not has_version_source:
@@ -51,7 +51,7 @@ def find_version_among(results: Iterable[PathResult], environment: Environment) 
     """Return the version in the result for the version endpoint, or "" if there is none."""
     path = get_version_path(environment)
     chain = next((result.chain for result in results if path and result.path == path), None)
-    return (find_version(chain, environment.serving).version or "") if chain else ""
+    return (find_version(chain, environment.version_endpoint).version or "") if chain else ""
 
 
 def parse_version(response: Response, endpoint: Mapping[str, object]) -> VersionReading:

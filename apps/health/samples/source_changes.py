@@ -35,12 +35,12 @@ def find_last_change(environment: Environment, sources: Collection[str], now: da
 def get_error_threshold_at(environment: Environment, at: datetime | None) -> float:
     """Return the error threshold that applied at a past time, or the current one for None. At most one query."""
     if at is None or not environment.monitoring_revision:
-        return environment.error_limit_percent
+        return environment.error_threshold_percent
     later_changes = get_events_about(environment).filter(
         kind=ENVIRONMENT_CHANGED.name, occurred_at__gt=at, details__has_key=PREVIOUS_THRESHOLD_KEY
     )
     change = later_changes.order_by("occurred_at").first()
-    return float(change.details[PREVIOUS_THRESHOLD_KEY]) if change else environment.error_limit_percent
+    return float(change.details[PREVIOUS_THRESHOLD_KEY]) if change else environment.error_threshold_percent
 
 
 def match_connection_changes(connection_id: UUID) -> Q:

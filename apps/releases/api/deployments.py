@@ -210,7 +210,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
         verification_minutes=body.verification_minutes,
         requires_verification_in=_resolve_source(request, service, body.requires_verification_in),
         requires_rollback_readiness=body.requires_rollback_readiness,
-        serving=_dump_version_endpoint(body.version_endpoint),
+        version_endpoint=_dump_version_endpoint(body.version_endpoint),
         monitoring=body.monitoring.to_change() if body.monitoring else None,
         connections={
             role: _resolve_connection(request, role, connection_id) for role, connection_id in body.connections.items()
@@ -243,7 +243,7 @@ def change_environment(request: Request, slug: str, name: str, body: Environment
         verification_minutes=body.verification_minutes,
         requires_verification_in=prerequisite if changes_prerequisite else "unchanged",
         requires_rollback_readiness=body.requires_rollback_readiness,
-        serving=_dump_version_endpoint(body.version_endpoint),
+        version_endpoint=_dump_version_endpoint(body.version_endpoint),
         monitoring=body.monitoring.to_change() if body.monitoring else None,
         connections={
             role: _resolve_connection(request, role, connection_id) if connection_id else None

@@ -133,8 +133,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         provider_pin = None
         if show_internal and environment.open_pins:
             pin = environment.open_pins[0]  # there is at most one
-            is_enforced_by_provider = pin.holds
-            if is_enforced_by_provider:
+            if pin.is_enforced_by_provider:
                 provider_version = get_held_deployment(environment, pin).version
                 provider_pin = EnvironmentPin(version=provider_version, since=pin.since)
             gate_pin = EnvironmentPin(version=pin.deployment.version, since=pin.since)
@@ -151,7 +150,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         return cls.from_row(
             environment,
             service=service.slug,
-            version_endpoint=environment.serving if show_internal else {},
+            version_endpoint=environment.version_endpoint if show_internal else {},
             monitoring=MonitoringSettings.from_model(environment.monitoring) if show_internal else None,
             requires_verification_in=environment.source_name if show_prerequisite else None,
             connections=connection_ids if show_internal else {},

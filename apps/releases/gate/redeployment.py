@@ -104,8 +104,7 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
     if any(approval_request.state == ApprovalState.GRANTED for approval_request in version_requests):
         return ""
 
-    host_blocks_releases = pin.holds  # the hosting provider builds new releases, but does not make them live
-    was_blocked_outside_portal = host_blocks_releases and pin.rollback_id is None
+    was_blocked_outside_portal = pin.is_enforced_by_provider and pin.rollback_id is None
     change = "pinned" if was_blocked_outside_portal else "rolled back"
     reason = (
         f"{environment} was {change} to {pin.deployment.version} on {pin.since:%Y-%m-%d %H:%M} UTC. "
@@ -221,7 +220,7 @@ def _describe_activation(pin: Pin) -> str:
     """Tell approvers how the release will go live once it is approved."""
     if pin.environment.hold_reason:
         return pin.environment.hold_reason
-    if pin.holds:  # the hosting provider builds new releases, but does not promote them
+    if pin.is_enforced_by_provider:
         return "It goes live when someone rolls forward to it."
     return "It can go live as soon as it is deployed, without another approval."
 

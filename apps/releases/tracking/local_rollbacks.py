@@ -77,7 +77,7 @@ def _pin_target(environment: Environment, target: Deployment, finished_at: datet
         environment=environment,
         deployment=target,
         rollback_id=old_pin.rollback_id if old_pin else None,  # the portal run that first pinned it, if any
-        holds=old_pin.holds if old_pin else None,  # whether the hosting provider also blocks new releases
+        is_enforced_by_provider=old_pin.is_enforced_by_provider if old_pin else None,
         since=now,
     )
     record_event(events.RELEASES_GATED, environment, by=SYSTEM, incident=incident_id, **get_deployment_names(target))

@@ -53,7 +53,7 @@ def sync_pin(environment: Environment, deployment: Deployment | None, report: Ho
             organisation_id=environment.organisation_id,
             environment=environment,
             deployment=deployment,
-            holds=True,  # the provider itself is blocking new releases
+            is_enforced_by_provider=True,
             since=report.pinned.since or report.fetched_at,
         )
         _record_pin_event(environment, pin)
@@ -95,12 +95,12 @@ def _should_keep_pin(pin: Pin, live: Deployment, report: HostReport) -> bool:
 
 
 def _update_provider_block(environment: Environment, pin: Pin, *, is_blocking: bool) -> None:
-    """Store in `pin.holds` whether the provider blocks new releases after a rollback, and audit any change."""
-    was_blocking = pin.holds  # None if unknown
+    """Store whether the provider blocks new releases after a rollback, and audit any change."""
+    was_blocking = pin.is_enforced_by_provider  # None if unknown
     if was_blocking == is_blocking:
         return
-    pin.holds = is_blocking
-    pin.save(update_fields=["holds"])
+    pin.is_enforced_by_provider = is_blocking
+    pin.save(update_fields=["is_enforced_by_provider"])
     has_started_or_stopped = is_blocking or was_blocking  # false for a change from unknown to not blocking
     if has_started_or_stopped:
         _record_pin_event(environment, pin)
@@ -123,5 +123,5 @@ def _has_bypassed_block(pin: Pin, deployment: Deployment, report: HostReport) ->
 
 
 def _record_pin_event(environment: Environment, pin: Pin) -> None:
-    event_kind = events.PINNED if pin.holds else events.UNPINNED
+    event_kind = events.PINNED if pin.is_enforced_by_provider else events.UNPINNED
     record_event(event_kind, environment, by=SYSTEM, **get_deployment_names(pin.deployment))

@@ -43,14 +43,14 @@ from rollback_portal.sdk.contract import Build
 class ReleaseCause:
     """The run that a deployment's change of state is attributed to, if any, and the related incident.
 
-    `rollback` is a run that switches to the deployment or away from it. `builder` is a run that recently merged, built
-    or started something that may have produced it.
+    `rollback` is a run that switches to the deployment or away from it. `building_run` recently merged, built or
+    started something that may have produced it.
     """
 
     rollback: Run | None = None
     incident: UUID | None = None
-    builder: Run | None = None
-    is_built: bool = False  # `builder` is known to have produced it
+    building_run: Run | None = None
+    is_built: bool = False  # `building_run` is known to have produced it
     is_target: bool = False  # `rollback` switches to the deployment
     is_undo: bool = False  # `rollback` switched away from it, and has asked the provider to switch back
     is_in_progress: bool = False  # `rollback` has neither ended nor stopped
@@ -140,7 +140,7 @@ def record_build_live(environment: Environment, build: Build, run: Run, *, host:
     )
     deployment = get_or_create_release(environment, build.reference, hosted, now)
     if environment.live != deployment:
-        cause = ReleaseCause(incident=run.incident_id, builder=run, is_built=True)
+        cause = ReleaseCause(incident=run.incident_id, building_run=run, is_built=True)
         _set_observed_live(environment, Sighting(deployment, SOURCE_RUN, host, now), cause)
     if run.kind != "rollback":  # a rebuild during a rollback has no fix, so the pin follows the host's next report
         lift_pin(environment, by=SYSTEM, rollback=run)
@@ -169,7 +169,7 @@ def _update_rolled_back_marks(
     environment: Environment, previous: Deployment, sighting: Sighting, cause: ReleaseCause
 ) -> None:
     """Update which deployments are marked as rolled back, after `sighting.deployment` replaced `previous` as live."""
-    building_run = cause.builder  # a portal run whose merge or build may have produced the new deployment
+    building_run = cause.building_run
     if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
         # That run is a rollback of `previous`, so the new deployment is its result.
         mark_rolled_back_by_run(previous, sighting.deployment, building_run)
@@ -330,10 +330,7 @@ def _record_change(sighting: Sighting, previous: Deployment | None, cause: Relea
     deployment = sighting.deployment
     # "witness" is the stored key for who reported the release, such as the hosting provider.
     details = {"witness": sighting.source_name, "previous": describe_previous(previous, deployment)}
-    if cause.is_target:
-        run = cause.rollback  # the run that switched to this deployment
-    else:
-        run = cause.builder  # a run whose merge or build may have produced it
+    run = cause.rollback if cause.is_target else cause.building_run
     if run:
         details["rollback"] = run.reference
     event_kind = events.LIVE_AFTER_RUN if run else events.OBSERVED_LIVE

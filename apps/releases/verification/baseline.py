@@ -61,7 +61,7 @@ def collect_baseline(period: LivePeriod, now: datetime) -> Baseline:
     was_failing = None
     if previous:
         final_samples = loader.load_rounds(previous, until=_get_replacement_start(period))
-        was_failing = _was_failing(previous.deployment, final_samples, environment.error_limit_percent)
+        was_failing = _was_failing(previous.deployment, final_samples, environment.error_threshold_percent)
     usable_previous = previous if previous and not was_failing and not is_faulty(previous.deployment) else None
 
     for candidate in _iter_candidates(period, usable_previous, loader.observations):
@@ -132,7 +132,7 @@ def began_during_outage(period: LivePeriod) -> bool:
     previous = find_previous_period(period)
     if previous is None:
         return False
-    threshold = period.environment.error_limit_percent
+    threshold = period.environment.error_threshold_percent
     samples = _load_round_samples(previous, until=_get_replacement_start(period))
     for series in group_by_series(samples).values():
         earlier = [sample for sample in series if sample.measured_at < period.started_at - MAX_DETECTION_DELAY]
@@ -173,7 +173,7 @@ class _SampleLoader:
         return [
             sample
             for series in group_by_series(self._drop_outdated(list(samples.order_by("measured_at")))).values()
-            if not _exceeds_threshold(series, self.environment.error_limit_percent)
+            if not _exceeds_threshold(series, self.environment.error_threshold_percent)
             for sample in series
         ]
 

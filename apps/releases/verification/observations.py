@@ -331,7 +331,7 @@ def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.
     return decision.Evidence(
         window=window,
         samples=list(observation.samples.order_by("measured_at")),
-        threshold_percent=observation.live_period.environment.error_limit_percent,
+        threshold_percent=observation.live_period.environment.error_threshold_percent,
         baseline_version=observation.baseline_version,
         incidents=interference.load_incident_context(observation, window),
         dependencies=interference.load_dependency_context(observation, window, database_now()),

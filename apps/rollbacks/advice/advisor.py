@@ -173,7 +173,7 @@ def get_default_answers(incident: Incident) -> Symptoms:
     if last_decision is not None:
         return parse_answers(last_decision.details["answers"])
     readings = get_readings(incident.environment)
-    is_over_limit = exceeds_threshold(readings, incident.environment.error_limit_percent)
+    is_over_limit = exceeds_threshold(readings, incident.environment.error_threshold_percent)
     error_percent = readings.error_percent if is_over_limit else None
     if error_percent is None:
         symptom = None

@@ -172,6 +172,6 @@ def _check_paths(
         failure_counts = [sample.failures for sample in series if sample.failures]
         percent = 100 * sum(failure_counts) / sum(sample.requests for sample in series)
         is_failing_by_path[path] = (
-            percent > environment.error_limit_percent and len(failure_counts) >= min_failed_rounds
+            percent > environment.error_threshold_percent and len(failure_counts) >= min_failed_rounds
         )
     return is_failing_by_path

@@ -64,7 +64,7 @@ def _is_url_check(step: Step) -> bool:
 
 def _add_threshold(step: Step, environment: Environment) -> Step:
     assert isinstance(step, CheckStep)
-    return replace(step, check=replace(step.check, failing_percent=environment.error_limit_percent))
+    return replace(step, check=replace(step.check, failing_percent=environment.error_threshold_percent))
 
 
 def _is_manual_change(step: Step) -> bool:
@@ -72,7 +72,7 @@ def _is_manual_change(step: Step) -> bool:
 
 
 def _build_error_rate_check(environment: Environment) -> CheckStep:
-    threshold = environment.error_limit_percent
+    threshold = environment.error_threshold_percent
     name = f"Error rate is at most {threshold:g}%"
     return CheckStep(name=name, check=Check(failing_percent=threshold, within_seconds=CHECK_TIMEOUT_SECONDS))
 
@@ -95,7 +95,7 @@ def _add_follow_up_checks(definition: Definition, environment: Environment, chec
 
 def _build_metric_checks(environment: Environment) -> list[CheckStep]:
     """Build an error rate check for each connected provider that measures real user traffic."""
-    threshold = environment.error_limit_percent
+    threshold = environment.error_threshold_percent
     role_bindings = environment.connections.filter(role__in=METRIC_ROLES).select_related("connection")
     nonzero_threshold = threshold or 0.01  # the comparison is strict, so even no errors would fail "below 0%"
     parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": nonzero_threshold}

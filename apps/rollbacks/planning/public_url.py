@@ -44,7 +44,7 @@ def skip_url_checks(definition: Definition, environment: Environment) -> StepSel
 def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Warn about each skipped check, and if the live version cannot be confirmed over HTTP after traffic moves."""
     warnings = [f"The check “{check.name}” will be skipped: {check.reason}." for check in dict.fromkeys(skipped)]
-    has_version_endpoint = bool(environment.serving)  # says where, under the public URL, the app reports its version
+    has_version_endpoint = bool(environment.version_endpoint)
     if moves_traffic and has_version_endpoint and not environment.public_url:
         warnings.append(f"The live version cannot be verified externally: {environment} has no public URL.")
     return warnings

@@ -46,7 +46,7 @@ def _summarise_component(component: Component, since: date) -> int:
             date=day,
             requests=requests,
             failures=failures,
-            error_threshold_percent=component.environment.error_limit_percent,
+            error_threshold_percent=component.environment.error_threshold_percent,
         )
         for day, requests, failures in totals
     ]

@@ -95,7 +95,7 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     failing_percents = []
     for environment in get_environments(incident):
         readings = get_readings(environment, now=now)
-        if exceeds_threshold(readings, environment.error_limit_percent):
+        if exceeds_threshold(readings, environment.error_threshold_percent):
             failing_percents.append(readings.error_percent or 0)
 
     is_rolling_back = incident.state == IncidentState.ROLLING_BACK

@@ -46,7 +46,7 @@ def production(scenario: Scenario, shop: Shop, serve: Serve) -> Scenario:
         scenario.environment,
         by=SYSTEM,
         public_url=serve(serve_version).url,
-        serving={"path": "/", "json": "version"},
+        version_endpoint={"path": "/", "json": "version"},
         connections={"hosting": connection},
     )
     scenario.waits = True

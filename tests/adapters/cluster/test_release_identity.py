@@ -43,7 +43,9 @@ def connect(scenario: Scenario, shop: Shop) -> None:
         settings=shop.access.settings,
         credentials=shop.access.credentials,
     )
-    lifecycle.change_environment(scenario.environment, by=SYSTEM, serving={}, connections={"hosting": connection})
+    lifecycle.change_environment(
+        scenario.environment, by=SYSTEM, version_endpoint={}, connections={"hosting": connection}
+    )
     scenario.waits = True
 
 

@@ -52,7 +52,7 @@ def test_rollback_through_a_runner_needs_no_token_in_the_portal(
     connection = lifecycle.run_connection_check(connection, by=SYSTEM)
     assert connection.check_ok, connection.findings
     deployment_lifecycle.change_environment(
-        scenario.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
+        scenario.environment, by=SYSTEM, public_url="", version_endpoint={}, connections={"hosting": connection}
     )
     environment = host_polling.poll_host_now(scenario.environment)
     (target,) = hosted_releases.import_releases(environment, ["1"], by=scenario.rae)

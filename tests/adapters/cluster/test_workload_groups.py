@@ -217,7 +217,7 @@ def test_moved_tag_is_pinned_on_every_member_and_recreation_inherits_nothing(
     assert poll(scenario).stuck_release, "the same tag with different digests is a mixed release"
     shop.kubectl("rollout", "restart", "deployment/web")
     wait_for_rollouts(shop)
-    Environment.objects.update(serving={})  # the tag is no version that the public URL could report
+    Environment.objects.update(version_endpoint={})  # the tag is no version that the public URL could report
     assert_succeeds(scenario, scenario.approve(propose(scenario, good)))
     assert set(get_tags(shop).values()) == {f"latest@{GOOD_DIGEST}"}
     assert poll(scenario).live == good

@@ -18,7 +18,7 @@ def create_hosted_environment(organisation: Organisation, driver: HostDriver, **
     environment = EnvironmentFactory(
         service=ServiceFactory(organisation=organisation, slug=slug.replace("_", "-")),
         public_url=driver.public_url,
-        serving={"path": "/", "header": "x-version"},
+        version_endpoint={"path": "/", "header": "x-version"},
         connections={"hosting": connection},
         **fields,
     )

@@ -39,7 +39,7 @@ def propose(scenario: Scenario, shop: Shop) -> Rollback:
     )
     scenario.environment.deployments.update(confirmed=True)  # by the previous host, so not the cluster's
     lifecycle.change_environment(
-        scenario.environment, by=SYSTEM, public_url="", serving={}, connections={"hosting": connection}
+        scenario.environment, by=SYSTEM, public_url="", version_endpoint={}, connections={"hosting": connection}
     )
     (target,) = hosted_releases.import_releases(
         host_polling.poll_host_now(scenario.environment), ["1"], by=scenario.rae

@@ -50,7 +50,7 @@ def connect(scenario: Scenario, shop: Shop, serve: Serve) -> Deployment:
         scenario.environment,
         by=SYSTEM,
         public_url=serve(report_version).url,
-        serving={"path": "/", "json": "version"},
+        version_endpoint={"path": "/", "json": "version"},
         connections={"hosting": connection},
     )
     scenario.waits = True

@@ -23,13 +23,13 @@ def change_environment(team, **settings):
         lifecycle.change_environment(team.environment, by=team.admin, **settings)
 
 
-@pytest.mark.parametrize("setting", ["public_url", "serving"])
+@pytest.mark.parametrize("setting", ["public_url", "version_endpoint"])
 def test_mistyped_url_does_not_fail_the_release(team, setting):
     team.run(team.deploy("v1"))
     record_probe_hour(team)
     release = team.deploy("v2")
     team.run(release, 30)
-    mistakes = {"public_url": f"{team.site.url}/shpo", "serving": MISTYPED_ENDPOINT}
+    mistakes = {"public_url": f"{team.site.url}/shpo", "version_endpoint": MISTYPED_ENDPOINT}
 
     change_environment(team, **{setting: mistakes[setting]})
     team.site.status = 404

@@ -195,7 +195,7 @@ def test_source_that_lost_data_prevents_a_pass(team, readings):
 
 
 def test_requests_for_the_version_endpoint_are_not_live_traffic(team, readings):
-    team.configure(serving={"path": "/version", "header": "x-version"}, probe={"paths": ["/orders"]})
+    team.configure(version_endpoint={"path": "/version", "header": "x-version"}, probe_settings={"paths": ["/orders"]})
     readings["error_rate"] = CheckResult(True, "", value=0, samples=96)  # 12 rounds of 2 requests, every 15 seconds
 
     assert team.run(team.deploy("v1"), 150).coverage == "/orders only"

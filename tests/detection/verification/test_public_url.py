@@ -92,7 +92,7 @@ def test_much_slower_release_fails_against_the_probe_history(team):
 
 
 def test_start_up_and_shutdown_of_the_previous_release_are_not_in_the_baseline(team):
-    team.configure(probe={"warm_up_seconds": 15})
+    team.configure(probe_settings={"warm_up_seconds": 15})
     team.deploy("v1")
     record_probe_hour(team)
     rounds = team.environment.probe_rounds
@@ -140,7 +140,7 @@ def test_probe_history_from_before_the_upgrade_is_no_baseline_for_paths_chosen_s
 
 
 def test_failed_release_is_no_baseline_so_the_last_verified_one_is_used(team):
-    team.configure(probe={"times": 3})
+    team.configure(probe_settings={"times": 3})
     assert team.run(team.deploy("v1")).state == "verified"
     team.site.status = 500
     assert team.run(team.deploy("v2")).state == "failed"
@@ -228,7 +228,7 @@ def test_release_that_was_never_judged_is_neither_the_baseline_nor_a_target(team
 
 @pytest.mark.parametrize(("is_static", "state"), [(False, "inconclusive"), (True, "verified")])
 def test_cached_page_counts_only_for_a_static_site(team, is_static, state):
-    team.configure(probe={"static": is_static})
+    team.configure(probe_settings={"static": is_static})
     team.site.extra_headers = {"X-Vercel-Cache": "HIT"}
 
     verdict = team.run(team.deploy("v1"))
@@ -249,7 +249,7 @@ def test_challenge_after_a_healthy_baseline_is_no_outage(team):
 
 
 def test_window_starts_after_the_warm_up(team):
-    team.configure(probe={"warm_up_seconds": 120})
+    team.configure(probe_settings={"warm_up_seconds": 120})
     team.site.status = 503
     release = team.deploy("v1")
     assert team.run(release, 120, step=30).state == "pending"
@@ -300,7 +300,7 @@ def test_rate_limit_slows_the_sampling_and_is_no_failure(team):
 
 @pytest.mark.parametrize("status", [200, 500])
 def test_responses_from_another_version_give_no_verdict(team, status):
-    team.configure(serving=VERSION_ENDPOINT)
+    team.configure(version_endpoint=VERSION_ENDPOINT)
     release = team.deploy("v2")
     team.site.version, team.site.status = "v1", status
 

@@ -110,7 +110,7 @@ def create_rows(simulators):
         name="rehearsal",
         kind="staging",
         public_url=f"{simulators.get_url('site')}/motion-mavericks",
-        serving={"path": "/api/health", "header": "x-deployment-id"},
+        version_endpoint={"path": "/api/health", "header": "x-deployment-id"},
         connections={
             role: ConnectionFactory(organisation=organisation, simulators=simulators, provider=provider)
             for role, provider in PROVIDERS.items()

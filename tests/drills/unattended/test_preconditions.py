@@ -114,7 +114,7 @@ ENDING_CHANGES = {
     "connections changed": lambda scenario: connections.replace_credentials(
         scenario.get_connection("cache"), by=SYSTEM, credentials={"rest_token": "another-token"}
     ),
-    "environment or one": lambda scenario: Environment.objects.filter(kind="staging").update(serving={}),
+    "environment or one": lambda scenario: Environment.objects.filter(kind="staging").update(version_endpoint={}),
     "is a production environment": lambda scenario: Environment.objects.update(kind="production"),
     "could change production": share_flags_with_production,
     "has expired": lambda scenario: update_pre_approval(until=timezone.now()),

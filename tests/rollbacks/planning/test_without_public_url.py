@@ -39,7 +39,7 @@ def list_warnings(rollback: Rollback) -> list[str]:
 @pytest.mark.parametrize("check", ["{path: /, status: 200}", '{url: "SITE/?origin={environment.url}"}'])
 def test_rollback_succeeds_and_skipped_checks_are_not_counted(scenario: Scenario, check: str) -> None:
     check = check.replace("SITE", scenario.environment.public_url)
-    remove_public_url(scenario, serving={})
+    remove_public_url(scenario, version_endpoint={})
     rollback = scenario.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {check}}}\n{FOLLOW_UP}")
 
     assert [skipped["name"] for skipped in load_plan_json(rollback).get("left_out", [])] == ["Smoke test", "Follow-up"]
@@ -64,7 +64,7 @@ def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(sce
 
 def test_check_with_its_own_url_is_kept(scenario: Scenario) -> None:
     url = f"{scenario.environment.public_url}/api/health"
-    remove_public_url(scenario, serving={})
+    remove_public_url(scenario, version_endpoint={})
     plan = load_plan_json(scenario.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
 
     assert [step["kind"] for step in plan["steps"]] == ["action", "check"]

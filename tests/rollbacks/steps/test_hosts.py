@@ -79,7 +79,7 @@ def test_instant_rollback_and_roll_forward(host: Host, simulators: Simulators, c
     assert not run.steps.filter(action="drain_release").exists()
     environment = host_polling.poll_host_now(environment)
     assert driver.get_served_versions() == {environment.live.version} == {GOOD_VERSION}
-    assert environment.pins.get(lifted_at=None).holds is host.provider.pins
+    assert environment.pins.get(lifted_at=None).is_enforced_by_provider is host.provider.pins
 
     driver.control("push", version=FIXED_VERSION)
     driver.finish_rollout()

@@ -19,8 +19,8 @@ ERROR_LIMIT_STEP = "Error rate is at most 1%"
 @pytest.fixture
 def probed_scenario(scenario: Any) -> Any:
     """The scenario with an external probe on share pages, some of which the bad release breaks."""
-    scenario.environment.probe = {"paths": ["/share/probe"], "times": 20}
-    scenario.environment.save(update_fields=["probe"])
+    scenario.environment.probe_settings = {"paths": ["/share/probe"], "times": 20}
+    scenario.environment.save(update_fields=["probe_settings"])
     probe_environment(scenario.environment)
     return scenario
 

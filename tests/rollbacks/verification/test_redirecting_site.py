@@ -21,8 +21,8 @@ def test_instant_rollback_judges_the_sign_in_page(provider_simulators, tmp_path,
     with serve_site(tmp_path) as site:
         monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
         site.redirects, site.status = {"/": "/accounts/login/"}, status
-        environment.public_url, environment.serving = site.url, {}
-        environment.save(update_fields=["public_url", "serving"])
+        environment.public_url, environment.version_endpoint = site.url, {}
+        environment.save(update_fields=["public_url", "version_endpoint"])
         probe_environment(environment)  # so that the plan also checks the error rate
         revision = get_shipped_revision(environment.organisation, "instant-rollback")
         # Every released version published this check, and a published revision cannot change.
