@@ -17,7 +17,7 @@ from django.db.models import Q
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.events import VERIFICATION_REQUESTED
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.detections import record_detection
@@ -31,7 +31,6 @@ from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.trigger import TriggerState
 from apps.health.metrics import METRIC_ROLES
-from apps.health.models import PUBLIC_URL_SOURCE
 from apps.health.samples import find_last_change
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident, Severity

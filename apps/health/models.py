@@ -8,12 +8,10 @@ from typing import TypedDict
 from django.db import models
 from django.db.models import F, Q
 
-from apps.deployments import models as deployment_models
-from apps.deployments.models import MAX_PATH_LENGTH, VerificationState
+from apps.deployments.models import MAX_PATH_LENGTH, PUBLIC_URL_SOURCE, VerificationState
 from apps.health.window import Window
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
-PUBLIC_URL_SOURCE = deployment_models.PUBLIC_URL_SOURCE
 HOST_SOURCE = "host"
 MAX_DETAIL_LENGTH = 300
 EMPTY_OBJECT = models.Value({}, models.JSONField())

@@ -16,6 +16,7 @@ from django.utils import timezone
 from apps.core.hooks import HookList
 from apps.deployments.models import Environment, list_crashing_processes
 from apps.health.samples import readings
+from rollback_portal.text import pluralise
 
 ERROR_RATE = "error_rate"
 MAX_NAMED_PROCESSES = 3
@@ -169,7 +170,7 @@ def _iter_crash_measurements(
     for environment in (*loaded, *unstable.only("host_report", "live_since")):
         if names := list_crashing_processes(environment, now):
             subject = ", ".join(names) if len(names) <= MAX_NAMED_PROCESSES else f"{len(names)} processes"
-            text = f"{subject} {'is' if len(names) == 1 else 'are'} crashing"
+            text = f"{subject} {pluralise(len(names), 'is', 'are')} crashing"
             reported_at = datetime.fromisoformat(environment.host_report["at"])
             yield environment.pk, Measurement(value=len(names), threshold=0, text=text, at=reported_at)
 

@@ -25,9 +25,10 @@ django.setup()
 
 from apps.deployments.models import (  # noqa: E402
     DEFAULT_VERIFICATION_MINUTES,
+    PUBLIC_URL_SOURCE,
     VerificationState,
 )
-from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample  # noqa: E402
+from apps.health.models import VerificationSample  # noqa: E402
 from apps.health.window import MINUTE, Window  # noqa: E402
 from apps.releases.verification import baseline  # noqa: E402
 from apps.releases.verification.decision import Evidence, decide  # noqa: E402

@@ -11,7 +11,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import freeze_all
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
@@ -196,7 +196,7 @@ def test_non_operator_lifts_global_freeze_only_for_own_organisation(
     production: Environment, ivo: Person, ada: Person, mallory: Person
 ) -> None:
     foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
-    freezes.freeze_all(ivo.organisation, by=SYSTEM, stops="rollbacks", reason="Restored")
+    freeze_all(ivo.organisation, by=SYSTEM, stops="rollbacks", reason="Restored")
 
     approval_request = request_lift(Freeze.objects.get(organisation=ivo.organisation), by=ivo, reason="Looked")
     assert approval_request.title == "Lift the freeze on rollbacks for all services"

@@ -14,8 +14,7 @@ from apps.accounts.models import Organisation
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.freezes import kill_switch, lifting
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import kill_switch, lifting, start_freeze
 from apps.deployments.models import Environment
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
@@ -59,7 +58,7 @@ def test_concurrent_lift_requests_create_one_request(racer_pool: RacePool, team:
     requester, other = (
         PersonFactory(organisation=team, roles=["admin", "incident-commander", "founder"]) for _ in "ab"
     )
-    freeze = freezes.start_freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    freeze = start_freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     first_outcome, second_outcome = racer_pool.run_overlapping(
         partial(lifting.request_lift, freeze, by=requester, reason="Over"),
         partial(lifting.request_lift, freeze, by=other, reason="Over"),
@@ -72,7 +71,7 @@ def test_concurrent_lift_requests_create_one_request(racer_pool: RacePool, team:
 def test_deactivating_voter_during_lift_vote_does_not_deadlock(racer_pool: RacePool, team: Organisation) -> None:
     """Deactivation locks the organisation and then the person; the vote must not lock in the opposite order."""
     admin, requester, voter = (PersonFactory(organisation=team, roles=["admin", "incident-commander"]) for _ in "abc")
-    freeze = freezes.start_freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    freeze = start_freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     approval_request = lifting.request_lift(freeze, by=requester, reason="Over")
     removed, voted = racer_pool.run_overlapping(
         partial(kill_switch.lock_organisation, team.pk),

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
 from apps.detection import one_click_rollback, pre_approvals, trigger_response, watch_polling, watches
@@ -57,7 +57,7 @@ def register_playbook(scenario):
 
 
 def freeze(scenario):
-    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
+    start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
 
 
 def test_author_registrant_and_effective_on_call_are_notified_once(environment):

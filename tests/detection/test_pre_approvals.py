@@ -15,7 +15,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.pre_approvals import grant_from_pre_approval
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import pre_approvals, watches
 from apps.detection.models import Proposal, Watch
@@ -81,7 +81,7 @@ def test_database_blocks_start_without_valid_pre_approval(
         == "The pre-approval has expired or been revoked."
     )
     assert (
-        get_denial_reason(lambda: freezes.start_freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
+        get_denial_reason(lambda: start_freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
         == "Rollbacks are frozen in this environment."
     )
     assert "is no longer an eligible approver" in get_denial_reason(cleos_roles.delete)

@@ -17,7 +17,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
@@ -98,7 +98,7 @@ def _fail_commits(table: str) -> Iterator[None]:
 def freeze_starts_before_first_call(trial: Trial) -> Evidence:
     """Rollbacks are frozen after the approval and before anything was sent."""
     rollback = trial.start_rollback(CHAT_STEP)
-    freezes.start_freeze(trial.stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    start_freeze(trial.stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     loop.advance(rollback.pk)
     return trial.collect_evidence()
 

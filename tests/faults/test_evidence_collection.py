@@ -5,8 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.freezes import lifting
+from apps.deployments.freezes import lifting, start_freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.timeline.audit_log import SYSTEM
@@ -56,9 +55,7 @@ def test_leaked_secret_is_found_in_logs_and_tables(scenario: Any, tmp_path: Path
 def test_frozen_paused_and_cancelled_run_has_no_violations(scenario: Any) -> None:
     scenario.waits = True
     rollback = scenario.approve(scenario.propose(build_playbook(ONE_FLAG + CHAT_STEP)))
-    freeze = freezes.start_freeze(
-        scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait"
-    )
+    freeze = start_freeze(scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     loop.advance(rollback.pk)
     assert find_violations(collect_evidence(scenario)) == []
     lifting.lift(freeze, by=SYSTEM)

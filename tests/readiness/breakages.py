@@ -9,7 +9,7 @@ from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Role, RoleAssignment, User
 from apps.approvals import single_operator
 from apps.approvals.models import Rule
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.people.roles.changes import set_substitutes
 from apps.playbooks.models import Playbook
@@ -209,16 +209,12 @@ def input_is_required_and_credentials_are_unreadable(scenario):
 
 @breakage("at_risk", "playbook")
 def rollback_freeze(scenario):
-    freezes.start_freeze(
-        scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Audit"
-    )
+    start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Audit")
 
 
 @breakage("ready")
 def deployment_freeze(scenario):
-    freezes.start_freeze(
-        scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Audit"
-    )
+    start_freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Audit")
 
 
 @breakage("not_ready", "credentials", is_accepted=True)

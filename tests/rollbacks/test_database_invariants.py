@@ -11,7 +11,7 @@ from django.db import DatabaseError, IntegrityError, connection, connections, tr
 
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
@@ -185,7 +185,7 @@ def test_in_flight_attempt_cannot_jump_to_reconciled(running_rollback: Rollback)
 
 
 def test_freeze_blocks_next_intent(scenario: Any, running_rollback: Rollback) -> None:
-    freezes.start_freeze(
+    start_freeze(
         scenario.organisation,
         by=SYSTEM,
         stops="rollbacks",

@@ -18,8 +18,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.approvals.requests.handlers import get_facts
 from apps.core.clock import database_now
-from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.freezes import lifting
+from apps.deployments.freezes import lifting, start_freeze
 from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
 from apps.readiness.deploy_gate import check_no_freeze
 from apps.rollbacks import incident_progress
@@ -46,7 +45,7 @@ def second_operator(scenario: Scenario) -> Person:
 def frozen_rollback(scenario: Scenario) -> Rollback:
     """An approved run blocked by a freeze on its environment."""
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    freezes.start_freeze(
+    start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="rollbacks",
@@ -110,9 +109,7 @@ def test_run_blocked_by_another_freeze_does_not_resume(
     scenario: Scenario, frozen_rollback: Rollback, second_operator: Person
 ) -> None:
     environment_freeze = Freeze.objects.get()
-    freezes.start_freeze(
-        scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it"
-    )
+    start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it")
     approval_request = lifting.request_lift(environment_freeze, by=scenario.rae, reason="Legal agrees")
     facts = {fact.label: fact.text for fact in get_facts(approval_request)}
     assert "No runs will resume automatically." in facts["Effect of lifting"]
@@ -192,7 +189,7 @@ def test_scheduled_freeze_blocks_neither_a_rollback_nor_its_pipeline(scenario: S
         return bool(check_no_freeze(scenario.environment.service, scenario.environment, version, ""))
 
     schedule = ScheduleInput(ends_at=database_now() + timedelta(days=1))
-    freezes.start_freeze(
+    start_freeze(
         scenario.organisation,
         by=scenario.rae,
         stops="deployments",

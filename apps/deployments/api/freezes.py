@@ -107,7 +107,6 @@ class FreezeResponse(rest_api.ResponseSchema):
         occurrence = freeze.get_occurrence(now)
         return cls.from_row(
             freeze,
-            stops=freeze.stops,  # what is frozen: rollbacks or deployments
             service=service.slug if service else None,
             environment=freeze.environment.name if freeze.environment else None,
             active=state == FreezeState.ACTIVE,

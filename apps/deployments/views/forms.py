@@ -15,8 +15,14 @@ from apps.core.parsing import ParseError
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, parse_names
 from apps.deployments.models import DEFAULT_VERIFICATION_MINUTES, MAX_VERIFICATION_MINUTES, ROLES, Environment, Service
-from apps.deployments.services import description as service_description
 from apps.deployments.services import lifecycle
+from apps.deployments.services.description import (
+    DependencySpec,
+    change_service,
+    list_components,
+    list_dependencies,
+    parse_dependency,
+)
 from apps.deployments.views.monitoring_forms import MonitoringForm
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
@@ -116,13 +122,11 @@ class EditServiceForm(ServiceForm):
         self.person = person
         field_names = ("name", "slug", "rto_minutes", "audience", "description")
         initial = {name: getattr(service, name) for name in field_names}
-        components = service_description.list_components(service)
+        components = list_components(service)
         initial["parts"] = components  # "parts" is the form field for components
         initial["dependencies"] = [
-            service_description.DependencySpec(
-                dependency.purpose, dependency.name, dependency.internal_service, dependency.status_url
-            )
-            for dependency in service_description.list_dependencies(service, person)
+            DependencySpec(dependency.purpose, dependency.name, dependency.internal_service, dependency.status_url)
+            for dependency in list_dependencies(service, person)
         ]
         super().__init__(data, initial=initial)
 
@@ -145,10 +149,10 @@ class EditServiceForm(ServiceForm):
         values["slug"] = values["slug"] or None  # None leaves it unchanged
         values["components"] = values.pop("parts")  # the form field has an older name
         dependency_lines = values.pop("dependencies")
-        dependencies = [service_description.parse_dependency(line, services_by_name) for line in dependency_lines]
+        dependencies = [parse_dependency(line, services_by_name) for line in dependency_lines]
         return call_with_form_errors(
             self,
-            lambda: service_description.change_service(service, by=self.person, dependencies=dependencies, **values),
+            lambda: change_service(service, by=self.person, dependencies=dependencies, **values),
         )
 
 

@@ -8,6 +8,8 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 from typing import NamedTuple
 
+from rollback_portal.text import format_count
+
 MIN_WINDOW = timedelta(minutes=1)
 MAX_WINDOW = timedelta(minutes=5)
 MIN_SAMPLE_SIZE = 30  # the window grows towards MAX_WINDOW until it holds this many requests
@@ -38,8 +40,7 @@ class ErrorSample(NamedTuple):
     def description(self) -> str:
         """The sample size and window, such as "24 of 72 requests in 1 min"."""
         minutes = math.floor(self.span / timedelta(minutes=1)) + 1  # count the minute in progress, so never "0 min"
-        noun = "request" if self.request_count == 1 else "requests"
-        return f"{self.failure_count} of {self.request_count} {noun} in {minutes} min"
+        return f"{self.failure_count} of {format_count(self.request_count, 'request')} in {minutes} min"
 
 
 def sum_window(rounds: Iterable[ErrorSample]) -> ErrorSample | None:

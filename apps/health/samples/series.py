@@ -6,7 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample
+from apps.deployments.models import PUBLIC_URL_SOURCE
+from apps.health.models import VerificationSample
 from apps.health.statistics import ErrorCounts
 
 

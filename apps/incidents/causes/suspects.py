@@ -8,10 +8,10 @@ from datetime import datetime, timedelta
 
 from django.db.models import Case, F, Value, When
 from django.db.models.functions import Coalesce, Least
-from django.template.defaultfilters import pluralize
 
 from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from rollback_portal.sdk.durations import format_duration
+from rollback_portal.text import format_count
 
 MAX_SUSPECTS = 5
 MAX_SUSPECT_AGE = timedelta(days=7)
@@ -126,7 +126,7 @@ def describe_changes(deployment: Deployment) -> str:
         (len(deployment.migrations), "migration"),
         (len(deployment.env_changes), "changed variable"),
     )
-    phrases = [f"{count} {noun}{pluralize(count)}" for count, noun in counts if count]
+    phrases = [format_count(count, noun) for count, noun in counts if count]
     if not phrases:
         return ""
     *leading, last = phrases

@@ -16,18 +16,25 @@ from apps.incidents import events
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
-from apps.incidents.lifecycle import fields as incident_fields
+from apps.incidents.lifecycle.fields import (
+    clean_affected_percent,
+    clean_resolved_at,
+    clean_started_at,
+    clean_summary,
+    clean_title,
+    validate_period,
+)
 from apps.incidents.models import Incident
 from apps.incidents.permissions import RULE_FIELDS, may_lead, may_reassess
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
 
 FIELD_CLEANERS: Mapping[str, Callable[[Any], Any]] = {
-    "title": incident_fields.clean_title,
-    "summary": incident_fields.clean_summary,
-    "started_at": incident_fields.clean_started_at,
-    "resolved_at": incident_fields.clean_resolved_at,
-    "affected_users_percent": incident_fields.clean_affected_percent,
+    "title": clean_title,
+    "summary": clean_summary,
+    "started_at": clean_started_at,
+    "resolved_at": clean_resolved_at,
+    "affected_users_percent": clean_affected_percent,
     "externally_visible": bool,
 }
 FIELD_LABELS = {
@@ -114,9 +121,9 @@ def _validate_changed_times(incident: Incident, changed_fields: list[str]) -> No
             field="started_at",
         )
     if "resolved_at" in changed_fields:
-        incident_fields.validate_period(incident.started_at, incident.resolved_at, field="resolved_at")
+        validate_period(incident.started_at, incident.resolved_at, field="resolved_at")
     elif "started_at" in changed_fields:
-        incident_fields.validate_period(incident.started_at, incident.resolved_at, field="started_at")
+        validate_period(incident.started_at, incident.resolved_at, field="started_at")
 
 
 def _record_corrections(incident: Incident, old_values: Mapping[str, object], by: Actor) -> None:

@@ -28,16 +28,25 @@ from apps.incidents.impact.affected import mark_affected
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment, retain_on_resolution
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
-from apps.incidents.lifecycle import fields as incident_fields
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import format_value
+from apps.incidents.lifecycle.fields import (
+    MAX_TEXT_LENGTH,
+    clean_affected_percent,
+    clean_resolved_at,
+    clean_started_at,
+    clean_summary,
+    clean_title,
+    format_reason_suffix,
+    validate_period,
+)
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.web import double_submit
-from rollback_portal.text import join_names
+from rollback_portal.text import format_count, join_names
 
 
 @transaction.atomic
@@ -76,24 +85,24 @@ def declare(
     _validate_service_and_environment(organisation, service, environment)
     if resolved_at and not started_at:
         raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
-    started_at = incident_fields.clean_started_at(started_at)
-    resolved_at = incident_fields.clean_resolved_at(resolved_at) if resolved_at else None
-    incident_fields.validate_period(started_at, resolved_at)
+    started_at = clean_started_at(started_at)
+    resolved_at = clean_resolved_at(resolved_at) if resolved_at else None
+    validate_period(started_at, resolved_at)
     incident = Incident.objects.create(
         id=incident_id or new_id(),
         organisation=organisation,
         number=_allocate_number(organisation),
-        title=incident_fields.clean_title(title),
+        title=clean_title(title),
         severity=terms.parse_severity(organisation.pk, severity),
         service=service,
         environment=environment,
-        summary=incident_fields.clean_summary(summary),
+        summary=clean_summary(summary),
         state=IncidentState.RESOLVED if resolved_at else IncidentState.INVESTIGATING,
         started_at=started_at,
         resolved_at=resolved_at,
         rto_minutes=service.rto_minutes if resolved_at else None,
         externally_visible=externally_visible,
-        affected_users_percent=incident_fields.clean_affected_percent(affected_users_percent),
+        affected_users_percent=clean_affected_percent(affected_users_percent),
         privacy_at_risk=privacy_at_risk,
         declared_by_id=by.pk,
         commander_id=by.pk,
@@ -120,7 +129,7 @@ def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> In
     recent = Incident.objects.filter(declared_by=by, declared_at__gt=window_start)
     duplicates = recent.filter(
         environment=fields["environment"],
-        title=incident_fields.clean_title(fields["title"]),
+        title=clean_title(fields["title"]),
         severity=fields["severity"],
         resolved_at=fields.get("resolved_at"),
     )
@@ -183,7 +192,7 @@ def change_severity(
     details: dict[str, DetailValue] = {
         "together": assessor_suffix,
         "judged_with": assessor_names,
-        "because": incident_fields.format_reason_suffix(reason),
+        "because": format_reason_suffix(reason),
     }
     if new_severity > old_severity:  # P0 is most severe
         retain_assessment(incident, by=by)
@@ -224,7 +233,7 @@ def set_privacy_risk(incident: Incident, *, by: Principal, at_risk: bool, reason
     incident.privacy_at_risk = at_risk
     incident.save(update_fields=["privacy_at_risk"])
     risk_label = "at risk" if at_risk else "not at risk"
-    reason_suffix = incident_fields.format_reason_suffix(reason)
+    reason_suffix = format_reason_suffix(reason)
     record_event(events.PRIVACY_ASSESSED, incident, by=by, incident=incident, whether=risk_label, because=reason_suffix)
     return incident
 
@@ -318,8 +327,8 @@ def resolve(
     """
     incident = recovery.record_health(incident)  # also locks it
     may_resolve(by, incident).raise_if_denied()
-    ended_at = incident_fields.clean_resolved_at(resolved_at)
-    incident_fields.validate_period(incident.started_at, ended_at)
+    ended_at = clean_resolved_at(resolved_at)
+    validate_period(incident.started_at, ended_at)
     if blocker := next_step.get_resolution_block_reason(incident):
         raise ApplicationError(blocker, code="still_on", state=incident.state)
 
@@ -346,7 +355,7 @@ def resolve(
     incident.rto_minutes = incident.service.rto_minutes
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at", "rto_minutes"])
 
-    note = clean_multiline_text(note, "note", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
+    note = clean_multiline_text(note, "note", limit=MAX_TEXT_LENGTH, required=False)
     if note:
         record_event(events.NOTE_ADDED, incident, by=by, incident=incident, note=note)
     if breaches:
@@ -367,7 +376,7 @@ def reopen(incident: Incident, *, by: Actor, reason: str) -> Incident:
     """
     incident = scope.lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
-    reason = clean_multiline_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH)
+    reason = clean_multiline_text(reason, "reason", limit=MAX_TEXT_LENGTH)
     if incident.state != IncidentState.RESOLVED:
         raise ApplicationError(f"{incident.reference} is already open. Nothing was changed.", state=incident.state)
     for environment in scope.get_environments(incident):
@@ -397,15 +406,15 @@ def close(incident: Incident, *, by: Principal, reason: str = "") -> Incident:
     if incident.state != IncidentState.RESOLVED:
         raise ApplicationError("Resolve the incident before closing it. Nothing was changed.", state=incident.state)
     open_count = len(list_open_follow_ups(incident))
-    reason = clean_multiline_text(reason, "reason", limit=incident_fields.MAX_TEXT_LENGTH, required=False)
+    reason = clean_multiline_text(reason, "reason", limit=MAX_TEXT_LENGTH, required=False)
     if open_count and not reason:
         visible_titles = list_open_titles(incident, get_internal_visibility(by))
         examples = visible_titles[:3]
         if open_count > len(visible_titles):
             examples.append(f"{open_count - len(visible_titles)} that you cannot access")
-        subject = "follow-up is" if open_count == 1 else "follow-ups are"
+        subject = format_count(open_count, "follow-up is", "follow-ups are")
         raise ApplicationError(
-            f"{open_count} {subject} still open: {'; '.join(examples)}. The incident was not closed. "
+            f"{subject} still open: {'; '.join(examples)}. The incident was not closed. "
             "Complete the follow-ups or enter a reason.",
             code="promises_open",
             open=visible_titles,
@@ -464,7 +473,7 @@ def _list_clearable_suspects(incident: Incident, person: Principal) -> list[Depl
 def _record_suspect_event(kind: EventKind, incident: Incident, suspect: Deployment, by: Principal, reason: str) -> None:
     """Record a change of suspect. If it is in an additional environment, only viewers of that one see the event."""
     subject = incident if suspect.environment_id == incident.environment_id else suspect.environment
-    reason_suffix = incident_fields.format_reason_suffix(reason)
+    reason_suffix = format_reason_suffix(reason)
     record_event(kind, subject, by=by, incident=incident, release=suspect.version, because=reason_suffix)
 
 

@@ -19,7 +19,7 @@ from apps.incidents import lifecycle
 from apps.incidents.impact import affected, reassessments
 from apps.incidents.impact.environment_status import describe_breaches, describe_firing_alerts
 from apps.incidents.models import Incident
-from apps.incidents.page import timeline as incident_timeline
+from apps.incidents.page.timeline import get_page
 from apps.incidents.permissions import can_see_internal, may_declare, may_lead
 from apps.incidents.timeline import streams
 from apps.incidents.views.corrections import render_action_form
@@ -32,7 +32,7 @@ from apps.incidents.views.forms import (
 )
 from apps.incidents.views.list_filters import IncidentFilterForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
-from apps.timeline import entries as audit_entries
+from apps.timeline.entries import MAX_SEQ, parse_int_param
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_pinned_first
 
@@ -64,10 +64,10 @@ def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     form = TimelineFilterForm(request.GET)
     # The cursor is an event sequence number. 0 selects the newest page.
-    cursor = audit_entries.parse_int_param(request, "before", default=0, maximum=audit_entries.MAX_SEQ)
+    cursor = parse_int_param(request, "before", default=0, maximum=MAX_SEQ)
     audience = streams.get_internal_audience(request.person)
     filters = form.get_filter(incident)
-    entries, next_cursor = incident_timeline.get_page(incident.pk, audience, cursor, filters)
+    entries, next_cursor = get_page(incident.pk, audience, cursor, filters)
     older_url = update_query_string(request, before=next_cursor) if next_cursor else ""
     newest_url = update_query_string(request, before="") if cursor else ""
     page = ListPage(entries, previous_url=newest_url, next_url=older_url)

@@ -10,7 +10,7 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
-from apps.incidents.lifecycle import terms as incident_terms
+from apps.incidents.lifecycle.terms import list_clients, list_severity_definitions, set_clients
 from apps.incidents.views.term_forms import ClientsForm, SeveritiesForm
 from apps.web.requests import Request
 
@@ -39,7 +39,7 @@ def update_clients(request: Request) -> HttpResponse:
     form = ClientsForm(request.organisation, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            incident_terms.set_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
+            set_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
             messages.success(request, "Client list saved.")
             return redirect("incidents:settings")
     return _render_settings_page(request, SeveritiesForm(request.organisation), form)
@@ -49,8 +49,8 @@ def _render_settings_page(request: Request, severities_form: SeveritiesForm, cli
     context = {
         "severities_form": severities_form,
         "clients_form": clients_form,
-        "severity_definitions": incident_terms.list_severity_definitions(request.organisation.pk),
-        "clients": incident_terms.list_clients(request.organisation.pk),
+        "severity_definitions": list_severity_definitions(request.organisation.pk),
+        "clients": list_clients(request.organisation.pk),
         "may_administer": may(request.person, ADMINISTER),
     }
     has_errors = severities_form.errors or clients_form.errors

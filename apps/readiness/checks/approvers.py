@@ -362,4 +362,4 @@ def _get_cause(context: CheckContext, code: str) -> str:
 
 def _format_names(person_ids: Collection[UUID]) -> str:
     names = Person.objects.filter(pk__in=person_ids).order_by("name").values_list("name", flat=True)
-    return join_names(list(names), "and", limit=MAX_LISTED_NAMES)
+    return join_names(names, limit=MAX_LISTED_NAMES)

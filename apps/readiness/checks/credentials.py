@@ -150,7 +150,7 @@ def _has_write_permission(state: ConnectionState) -> bool:
 
 
 def _join_names(states: Sequence[ConnectionState]) -> str:
-    return join_names([f"“{state.connection.name}”" for state in states], "and")
+    return join_names(f"“{state.connection.name}”" for state in states)
 
 
 def _format_date(timestamp: datetime) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
-from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from apps.deployments import events as deployment_events
@@ -26,6 +25,7 @@ from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.isolation.row_security import release_connection
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import ErrorCategory
+from rollback_portal.text import format_count
 
 TIMEOUT_SECONDS = 30.0  # for all checks together
 FAILURE_INSTRUCTION = "Correct the check in the playbook, or fix what it tests. Then check again."
@@ -57,7 +57,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     yield from problems
     if passed_count and not problems:
         latest = max(records.values(), key=lambda record: record.observed_at)
-        message = f"{passed_count} check{pluralize(passed_count)} passed while {latest.version} was live."
+        message = f"{format_count(passed_count, 'check')} passed while {latest.version} was live."
         if skipped_count:
             message += f" {skipped_count} could not be tested in advance."
         yield CheckResult(CheckName.PLAYBOOK_CHECKS, ReadinessState.READY, message)

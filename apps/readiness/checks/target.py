@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
-from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from apps.readiness.checks.connection_problems import build_connection_result
@@ -16,6 +15,7 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW
+from rollback_portal.text import format_count
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
 MAX_PREVIOUS_RELEASE_AGE = timedelta(days=90)
@@ -63,7 +63,7 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
 
 def _build_ready_result(target: Target) -> CheckResult:
     days = target.age.days
-    age = f"{days} day{pluralize(days)} ago" if days > 0 else "less than a day ago"
+    age = f"{format_count(days, 'day')} ago" if days > 0 else "less than a day ago"
     suffix = " with its earlier configuration" if target.restores_configuration else ""
     message = f"The target is {target.deployment.version}{suffix}, deployed {age}. {target.eligibility.reason}"
     return CheckResult(CheckName.TARGET, ReadinessState.READY, message)

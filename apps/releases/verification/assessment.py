@@ -10,9 +10,10 @@ from itertools import dropwhile, takewhile
 from statistics import median
 from urllib.parse import urlsplit
 
+from apps.deployments.models import PUBLIC_URL_SOURCE
 from apps.health import statistics
 from apps.health.metrics import MAX_CLOCK_SKEW
-from apps.health.models import PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
+from apps.health.models import SampleProblem, VerificationSample
 from apps.health.samples import SeriesKey, count_errors
 from apps.health.statistics import ErrorCounts, Outcome, SeriesComparison
 from apps.health.window import Interval, Window
@@ -21,6 +22,7 @@ from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Findin
 from apps.releases.verification.interruptions import Interruptions, is_affected
 from apps.releases.verification.traffic import Traffic, assess_traffic, estimate_visitor_share
 from rollback_portal.sdk.durations import format_duration
+from rollback_portal.text import format_count
 
 MAX_RECENT_BASELINE_AGE = timedelta(minutes=15)
 MIN_FAILURE_DURATION = timedelta(seconds=20)  # shorter bursts of errors do not end the window early
@@ -344,8 +346,8 @@ class Series:
     def _describe_series(self, title: str, series: SeriesComparison, unit: str) -> str:
         if series.observed_median is None:
             return ""
-        noun = "sample" if series.observed_count == 1 else "samples"
-        text = f"{title} was {series.observed_median:,.0f} {unit} in {series.observed_count} {noun}"
+        samples = format_count(series.observed_count, "sample")
+        text = f"{title} was {series.observed_median:,.0f} {unit} in {samples}"
         if series.baseline_median is None:
             return f"{text}, with no baseline to compare."
         when = f"with {self.baseline_version}" if self.baseline else "before"

@@ -13,9 +13,9 @@ from itertools import dropwhile
 
 from django.db.models import QuerySet
 
-from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.health import statistics
-from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.samples import (
     count_errors,
     filter_measured,

@@ -11,9 +11,9 @@ from uuid import UUID
 
 from django.db.models import F
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.definition import HOME_PATH
-from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.samples import get_error_threshold_at
 from apps.health.statistics import compute_known_median
 from apps.health.window import Window

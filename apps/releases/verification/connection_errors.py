@@ -8,8 +8,8 @@ from uuid import UUID
 
 from django.db.models import F
 
-from apps.deployments.models import Deployment, VerificationState
-from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, VerificationState
+from apps.health.models import ReleaseObservation, VerificationSample
 
 UNSUCCESSFUL_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 

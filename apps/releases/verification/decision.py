@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 
 from django.utils.text import Truncator
 
-from apps.deployments.models import Verification, VerificationState
+from apps.deployments.models import PUBLIC_URL_SOURCE, Verification, VerificationState
 from apps.health.definition import HOME_PATH
-from apps.health.models import HOST_SOURCE, PUBLIC_URL_SOURCE, SampleProblem, VerificationSample
+from apps.health.models import HOST_SOURCE, SampleProblem, VerificationSample
 from apps.health.samples import SeriesKey, group_by_series
 from apps.health.window import Window
 from apps.releases.verification.assessment import Series

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from apps.health.models import StoredProcess, VerificationSample
 from apps.releases.verification.findings import Finding, Status
+from rollback_portal.text import format_count
 
 MIN_CRASH_SIGHTINGS = 3
 MIN_CRASH_LOOP_DURATION = timedelta(seconds=30)  # a few quick restarts are common while a dependency starts
@@ -50,4 +51,4 @@ def _list_crash_sightings(reports: Sequence[VerificationSample]) -> dict[str, li
 def _count_restarts(reports: Sequence[VerificationSample], name: str) -> str:
     counts = [report.processes.get(name, RUNNING)["restarts"] for report in reports]
     count = max(counts) - counts[0]
-    return f" ({count} {'restart' if count == 1 else 'restarts'} in the window)" if count else ""
+    return f" ({format_count(count, 'restart')} in the window)" if count else ""

@@ -8,10 +8,10 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from apps.deployments.models import MONITORING_SOURCE, Environment, VerificationState
+from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment, VerificationState
 from apps.deployments.scheduling import find_maintenance
 from apps.health.metrics import METRIC_ROLES
-from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
+from apps.health.models import ReleaseObservation
 from apps.health.samples import find_last_change
 from apps.health.window import Window
 from apps.incidents.causes import select_impact_end

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import takewhile
 
-from apps.health.models import PUBLIC_URL_SOURCE, VerificationSample
+from apps.deployments.models import PUBLIC_URL_SOURCE
+from apps.health.models import VerificationSample
 from apps.health.window import Interval, Window
 
 MAX_INTERRUPTION = timedelta(seconds=45)  # from the first failed sample to the last

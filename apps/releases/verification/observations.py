@@ -13,10 +13,10 @@ from datetime import datetime, timedelta
 from django.db import transaction
 
 from apps.core.clock import database_now
-from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
 from apps.health.metrics import has_metric_source
-from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.models import ReleaseObservation, VerificationSample
 from apps.health.samples import SeriesKey
 from apps.health.window import MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period

@@ -7,16 +7,10 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
-from apps.health.models import (
-    HOST_SOURCE,
-    MAX_DETAIL_LENGTH,
-    PUBLIC_URL_SOURCE,
-    SampleProblem,
-    VerificationSample,
-)
+from apps.health.models import HOST_SOURCE, MAX_DETAIL_LENGTH, SampleProblem, VerificationSample
 from apps.health.probes import PathResult, PathTotals, Responder, find_version_among, probe_paths, total_by_path
 from apps.health.samples import filter_measured, to_samples
 from apps.health.window import MINUTE, Window

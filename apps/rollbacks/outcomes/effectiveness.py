@@ -17,10 +17,10 @@ from django.db.models.functions import Cast, Coalesce, Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import MONITORING_SOURCE, Environment, LivePeriod, VerificationState
+from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
 from apps.health.metrics import METRIC_ROLES
-from apps.health.models import PUBLIC_URL_SOURCE, ReleaseObservation
+from apps.health.models import ReleaseObservation
 from apps.health.samples import SeriesKey, filter_measured, find_last_change, group_by_series, to_samples
 from apps.releases.dependencies import list_failures
 from apps.releases.tracking import withdraw_rollback_marks

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Pin
 from apps.deployments.services import lifecycle as deployments
 from apps.drills import lifecycle
@@ -176,7 +176,7 @@ def test_run_is_cancelled_if_production_starts_to_use_its_connection(scenario):
 def test_run_that_is_blocked_for_too_long_is_cancelled(scenario):
     scenario.schedule()
     drill = scenario.start_drill()
-    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
+    start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Stop")
     Drill.objects.update(started_at=timezone.now() - timedelta(hours=3))
     results.follow_running_drills()
     assert scenario.finish_drill(drill).is_skipped

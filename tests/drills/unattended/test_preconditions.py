@@ -14,7 +14,7 @@ from apps.approvals.models import Rule
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.freezes import lifecycle as freezes
+from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.scheduling import reservations
 from apps.deployments.services import lifecycle as deployments
@@ -53,7 +53,7 @@ def share_flags_with_production(scenario):
 
 
 def freeze(scenario, stops):
-    freezes.start_freeze(scenario.organisation, by=scenario.rae, stops=stops, scope="organisation", reason="Stop")
+    start_freeze(scenario.organisation, by=scenario.rae, stops=stops, scope="organisation", reason="Stop")
 
 
 def propose_another_run(scenario):

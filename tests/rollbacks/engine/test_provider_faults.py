@@ -9,8 +9,7 @@ import pytest
 
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.freezes import lifting
+from apps.deployments.freezes import lifting, start_freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
@@ -111,7 +110,7 @@ def test_nothing_is_sent_when_target_state_already_holds(scenario: Any) -> None:
 
 def test_freeze_blocks_run_until_lifted(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    freeze = freezes.start_freeze(
+    freeze = start_freeze(
         scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait for legal"
     )
     loop.advance(rollback.pk)

@@ -6,8 +6,7 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from apps.core.exceptions import ApplicationError, ForbiddenError
-from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.freezes import lifting
+from apps.deployments.freezes import lifting, start_freeze
 from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands, lifecycle
@@ -86,7 +85,7 @@ def test_pausing_one_member_pauses_the_group(fleet):
 
 def test_freeze_in_a_later_stage_blocks_the_first(fleet):
     group = fleet.approve(fleet.propose())
-    freeze = freezes.start_freeze(
+    freeze = start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.us, reason="Audit"
     )
     loop.advance(get_member(group, fleet.web).pk)

@@ -22,8 +22,7 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from apps.deployments.freezes import lifecycle as freezes
-from apps.deployments.freezes import lifting
+from apps.deployments.freezes import lifting, start_freeze
 from apps.providers.models import Connection
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import loop
@@ -243,7 +242,7 @@ def test_fence_is_monotonic_under_concurrent_writes(racer_pool: RacePool, runnin
 
 def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any, running_rollback: Rollback) -> None:
     freeze = partial(
-        freezes.start_freeze,
+        start_freeze,
         scenario.organisation,
         by=SYSTEM,
         stops="rollbacks",
