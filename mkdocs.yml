@@ -65,7 +65,10 @@ nav:
       - start/own-server.md
       - start/concepts.md
   - Respond:
+      - respond/acknowledge-a-page.md
       - respond/declare-an-incident.md
+      - respond/post-an-update.md
+      - respond/follow-an-incident.md
       - respond/roll-back.md
       - respond/approve.md
       - respond/break-glass.md
@@ -76,6 +79,7 @@ nav:
       - respond/coordinated-rollback.md
       - respond/roll-back-a-migration.md
       - respond/portal-outage.md
+      - respond/resolve-an-incident.md
       - respond/correct-an-incident.md
       - respond/post-mortems.md
   - Configure:
@@ -98,6 +102,7 @@ nav:
           - configure/automatic-rollbacks.md
       - Alerts and messages:
           - configure/alerts.md
+          - configure/on-call.md
           - configure/paging.md
           - configure/notifications.md
           - configure/status-page.md
@@ -117,6 +122,7 @@ nav:
           - administer/backup-and-restore.md
           - administer/upgrade.md
           - administer/rotate-keys.md
+          - administer/export-evidence.md
           - administer/verify-the-audit-log.md
       - Users:
           - administer/manage-users.md

@@ -100,6 +100,12 @@ def test_index_links_to_every_document() -> None:
     assert existing <= linked
 
 
+def test_index_links_to_every_provider() -> None:
+    linked = set(LINK_RE.findall(read_document("index.md")))
+    readmes = {f"../{get_relative_path(path)}" for path in ROOT.glob("rollback_portal/adapters/*/README.md")}
+    assert readmes - linked == set()
+
+
 # --- settings and commands -------------------------------------------------------------------------------------------
 
 
