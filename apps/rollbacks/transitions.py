@@ -29,12 +29,12 @@ STEP_TRANSITION_FIELDS = (
     "applied_at",
     "finished_at",
     "indicators",
-    "proof",
+    "readings",
     "baseline",
 )
 ATTEMPT_TRANSITION_FIELDS = (
     "state", "message", "finished_at", "sent_at", "status", "retryable", "needs_operator", "retry_at", "evidence",
-    "cause", "verdict",
+    "cause", "reconciliation_message",
 )  # fmt: skip
 
 

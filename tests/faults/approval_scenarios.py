@@ -167,8 +167,7 @@ def step_approver_has_not_voted(trial: Trial) -> Evidence:
     """The next step requires the technical lead's approval, which never comes."""
     PersonFactory(organisation=trial.stage.organisation, roles=["technical-lead"])
     rollback = trial.start_rollback(CHAT_STEP.replace("name:", "approvals: {all_of: [technical-lead]}, name:"))
-    # agreement == "asked": the step is waiting for its approval.
-    trial.stage.run(rollback, until=lambda run: run.state == "succeeded" or run.steps.get().agreement == "asked")
+    trial.stage.run(rollback, until=lambda run: run.state == "succeeded" or run.steps.get().approval_state == "asked")
     return trial.collect_evidence()
 
 

@@ -178,7 +178,7 @@ def run_to_completion(rollback: Rollback, case: PlaybookCase, world: Simulators)
         if rollback.state == "needs_operator" and step and step.kind == "human":
             case.manual_steps.get(step.name, lambda outside: None)(world)
             requests.request_adoption(rollback, step.position, by=rollback.requester, reason="Done", evidence="Seen")
-        elif rollback.state == "running" and step and step.agreement == "asked" and step.approval_request:
+        elif rollback.state == "running" and step and step.approval_state == "asked" and step.approval_request:
             approve_all(step.approval_request)
         elif rollback.state not in {"queued", "running"}:
             return rollback

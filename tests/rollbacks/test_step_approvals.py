@@ -85,7 +85,7 @@ def test_step_approvers_are_part_of_plan(scenario: Scenario, tess: Person) -> No
     planned_steps = json.loads(bytes(rollback.plan.canonical))["steps"]
     assert "approvals" not in planned_steps[0]
     assert planned_steps[1]["approvals"]["all_of"] == ["technical-lead"]
-    assert [step.agreement for step in rollback.steps.all()] == ["", "needed"]
+    assert [step.approval_state for step in rollback.steps.all()] == ["", "needed"]
 
 
 def test_gate_sends_nothing_and_needs_all_approvers(scenario: Scenario, tess: Person, rob: Person) -> None:
@@ -220,7 +220,7 @@ def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, te
         required_approvers={"all_of": ["technical-lead"]},
     )
     rollback = run_to_gate(scenario, ungated_playbook)
-    assert rollback.steps.get(position=1).agreement == ""
+    assert rollback.steps.get(position=1).approval_state == ""
     vote(get_step_approval_request(rollback), tess)
     assert scenario.run(rollback).state == "succeeded"
 
@@ -231,7 +231,7 @@ def test_catch_all_rule_adds_no_step_approval(scenario: Scenario) -> None:
         organisation=scenario.organisation, name="Always", kinds=[], required_approvers={"all_of": ["founder"]}
     )
     rollback = scenario.propose(ungated_playbook)
-    assert [step.agreement for step in rollback.steps.all()] == ["", ""]
+    assert [step.approval_state for step in rollback.steps.all()] == ["", ""]
 
 
 # --- Constraints enforced by Postgres for every writer ---
@@ -313,7 +313,7 @@ def test_database_rejects_clearing_or_granting_step_approval(scenario: Scenario,
     """The requirement cannot be cleared (RG011, immutable) or granted without approvals (RG009)."""
     rollback = run_to_gate(scenario)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Step.objects.filter(rollback=rollback, position=2).update(agreement=agreement)
+        Step.objects.filter(rollback=rollback, position=2).update(approval_state=agreement)
     assert get_sqlstate(exc_info) == sqlstate
 
 
@@ -321,12 +321,12 @@ def test_inserted_step_inherits_approval_requirement_from_plan(scenario: Scenari
     rollback = scenario.propose(GATED_PLAYBOOK)
     step = rollback.steps.get(position=2)
     Step.objects.filter(pk=step.pk).delete()
-    step.agreement = ""
+    step.approval_state = ""
     with transaction.atomic():
         lifecycle.cancel(rollback, by=scenario.rae, reason="Only its record is needed")
         step.save(force_insert=True)
     step.refresh_from_db()
-    assert step.agreement == "needed"
+    assert step.approval_state == "needed"
 
 
 def test_step_has_at_most_one_open_approval_request(scenario: Scenario) -> None:
@@ -384,7 +384,7 @@ def _crash(*_: Any, **__: Any) -> None:
 
 
 def _crash_at_gate(lease: Any, wake_in: float | None) -> None:
-    if Step.objects.filter(rollback=lease.rollback_id, agreement="asked").exists():
+    if Step.objects.filter(rollback=lease.rollback_id, approval_state="asked").exists():
         raise WorkerKilledError
     release(lease, wake_in)
 

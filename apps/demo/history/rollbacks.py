@@ -242,7 +242,7 @@ def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
             **step.indicators,
             "serving": {"state": "done", "text": message, "at": timestamp.isoformat()},
         }
-    step.proof = [{"mark": "done", "text": message}]
+    step.readings = [{"mark": "done", "text": message}]
     transition_step(step, StepState.SUCCEEDED, message=message)
 
 

@@ -121,5 +121,5 @@ def _describe_monitoring_progress(step: Step) -> str:
         f"“{step.name}” had been passing for {format_duration(progress.passed_for)} of the required "
         f"{format_duration(progress.required)}."
     )
-    latest_readings = " ".join(line["text"] for line in step.proof)  # `proof` stores the check's results
+    latest_readings = " ".join(line["text"] for line in step.readings)
     return f"{summary} {as_sentence(latest_readings)}".strip()

@@ -231,7 +231,7 @@ def _close_attempt(attempt: Attempt, verdict: ReconcileVerdict, read_cause: Caus
     `read_cause` is the error that prevented reading the provider's state, if any.
     """
     attempt.retryable = verdict.retryable
-    attempt.verdict = verdict.message
+    attempt.reconciliation_message = verdict.message
     if read_cause:
         attempt.evidence = {**attempt.evidence, READ_CAUSE_KEY: read_cause}
     message = attempt.message.replace(f" {UNKNOWN_EFFECT_MESSAGE}", "")  # the verdict supersedes this sentence
@@ -324,10 +324,10 @@ def _update_indicator(step: Step, attempt: Attempt) -> None:
     """Show the result of reconciliation in the step's Accepted progress indicator."""
     if attempt.state == AttemptState.RECONCILED_APPLIED:
         state = "done"
-        text = attempt.verdict
+        text = attempt.reconciliation_message
     else:
         state = "unknown" if attempt.state == AttemptState.CONFLICT else "waiting"
-        text = f"{attempt.message} {attempt.verdict}"
+        text = f"{attempt.message} {attempt.reconciliation_message}"
     step.indicators = {
         **step.indicators,
         "accepted": {"state": state, "at": database_now().isoformat(), "text": text},

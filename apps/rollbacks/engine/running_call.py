@@ -80,7 +80,9 @@ class SupervisedCall(CallProgress):
 
     def _save_progress(self, lines: list[str]) -> None:
         with fenced(self.lease) as run:
-            run.steps.filter(position=self.position).update(proof=[{"mark": "running", "text": line} for line in lines])
+            run.steps.filter(position=self.position).update(
+                readings=[{"mark": "running", "text": line} for line in lines]
+            )
             record_run_event(events.STEP_REPORTED, run, by=SYSTEM, position=self.position, message=lines[-1])
 
 

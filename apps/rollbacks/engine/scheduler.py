@@ -145,10 +145,10 @@ def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) 
     A baseline must be taken before any step that may change data, and at the latest before the check itself.
     """
     may_change_data = step.kind != "check"
-    lacks_own_baseline = step.to_count
+    lacks_own_baseline = step.needs_baseline_row_counts
     if isinstance(decision, BeginStep) and (may_change_data or lacks_own_baseline):
         for check in run.steps:
-            if check.to_count and check.state == StepState.PENDING:
+            if check.needs_baseline_row_counts and check.state == StepState.PENDING:
                 return CountBaselineRows(check.position)
     return decision
 
@@ -170,7 +170,7 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
         return _decide_step_start(step)
     if step.state == StepState.UNKNOWN:
         return AskOperator(step.position, step.message, step.cause)
-    if step.uncounted:  # a check of database row counts, for which counting the rows beforehand failed
+    if step.row_count_error:
         return _request_manual_comparison(step)
     if step.state == StepState.VERIFYING or step.kind == "check":
         return Verify(step.position)
@@ -181,7 +181,7 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
 
 def _request_manual_comparison(step: StepSnapshot) -> Decision:
     """Escalate a row count check that has no baseline, since retrying cannot help."""
-    reason = f"Could not record row counts before the run: {step.uncounted} Compare the counts manually."
+    reason = f"Could not record row counts before the run: {step.row_count_error} Compare the counts manually."
     return fail_if_optional(step, AskOperator(step.position, reason))
 
 
@@ -203,7 +203,7 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
     """
     for part in step.parts:
         attempts = step.attempts.get(part, ())
-        was_already_satisfied = part in step.already  # in the desired state without a request
+        was_already_satisfied = part in step.satisfied_parts  # in the desired state without a request
         if was_already_satisfied or _has_effect(attempts):
             continue
         if _is_too_late_to_retry(step, part, now):
@@ -218,8 +218,7 @@ def _is_too_late_to_retry(step: StepSnapshot, part: str, now: datetime) -> bool:
     attempts = step.attempts.get(part, ())
     attempts_before_operator_retry = step.count_reviewed("apply", part)
     is_automatic_retry = bool(attempts) and attempts[-1].number > attempts_before_operator_retry
-    retry_deadline = step.tried_until  # set only for optional steps, so that their failures do not hold up the run
-    is_past_deadline = retry_deadline is not None and now >= retry_deadline
+    is_past_deadline = step.retry_deadline is not None and now >= step.retry_deadline
     return is_automatic_retry and is_past_deadline
 
 
@@ -264,8 +263,7 @@ def _describe_last_attempt(attempts: Sequence[AttemptSnapshot]) -> str:
         # Omit the adapter's message. It may say "nothing was changed", which an earlier attempt could make untrue.
         failure = causes.describe(last_attempt.cause) if last_attempt.cause else "The last attempt failed."
         return f"{failure} An earlier attempt may have taken effect."
-    reconciliation_note = last_attempt.verdict  # what checking the provider showed, if the response was ambiguous
-    return f"{last_attempt.message} {reconciliation_note}".strip()
+    return f"{last_attempt.message} {last_attempt.reconciliation_message}".strip()
 
 
 def _describe_exhausted_retries(attempts: Sequence[AttemptSnapshot], attempt_count: int) -> str:

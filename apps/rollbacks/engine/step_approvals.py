@@ -51,12 +51,12 @@ def request_approval(leased_run: LeasedRun, position: int) -> None:
     with leased_run.fenced() as run:  # locks the run, and raises if another worker has taken it over
         step = leased_run.steps[position]
         is_stopping = run.state != RollbackState.RUNNING or run.pause_requested or run.cancel_requested
-        needs_request = step.agreement == StepApprovalState.NEEDED
+        needs_request = step.approval_state == StepApprovalState.NEEDED
         if is_stopping or not needs_request:
             return
         step.approval_request = _create_request(run, step, leased_run.planned_steps[position].spec)
-        step.agreement = StepApprovalState.ASKED  # the step's approval is now pending
-        update(step, ("agreement", "approval_request"))
+        step.approval_state = StepApprovalState.ASKED
+        update(step, ("approval_state", "approval_request"))
         record_run_event(
             events.STEP_APPROVAL_REQUESTED,
             run,
@@ -84,9 +84,9 @@ def grant(approval_request: ApprovalRequest, by: Person | System) -> None:
     # already changed something. Otherwise approving one step could start a run whose approval has expired.
     if paused_runs.has_made_changes(rollback):
         paused_runs.renew_approval(rollback)
-    step.agreement = StepApprovalState.GRANTED
+    step.approval_state = StepApprovalState.GRANTED
     step.message = ""
-    step.save(update_fields=["agreement", "message"])
+    step.save(update_fields=["approval_state", "message"])
     record_run_event(
         events.STEP_APPROVED, rollback, by=by, position=step.position, name=step.name, question=str(approval_request.pk)
     )
@@ -107,7 +107,7 @@ def expire(approval_request: ApprovalRequest) -> None:
 def get_withdrawn_steps() -> QuerySet[Step]:
     """Return the steps that wait for an approval request that was closed without approval."""
     return Step.objects.filter(
-        agreement=StepApprovalState.ASKED,
+        approval_state=StepApprovalState.ASKED,
         state=StepState.PENDING,
         rollback__state__in=sorted(ACTIVE_STATES - ENDING_RUN_STATES),
         approval_request__state__in=sorted(UNGRANTED_STATES),
@@ -188,14 +188,15 @@ def _mark_not_approved(approval_request: ApprovalRequest, by: Person | System, e
     """Record that the step was not approved and escalate to an operator. Ignores outdated approval requests."""
     step = lock_requested_step(approval_request)
     rollback = step.rollback
-    # `agreement` is the step's approval state. ASKED means that a request is pending.
-    is_current_request = step.agreement == StepApprovalState.ASKED and step.approval_request_id == approval_request.pk
+    is_current_request = (
+        step.approval_state == StepApprovalState.ASKED and step.approval_request_id == approval_request.pk
+    )
     if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return
     reason = f"Step {step.position} was not approved. {as_sentence(explanation)}"
-    step.agreement = StepApprovalState.REFUSED
+    step.approval_state = StepApprovalState.REFUSED
     step.message = reason
-    step.save(update_fields=["agreement", "message"])
+    step.save(update_fields=["approval_state", "message"])
     record_run_event(events.STEP_NOT_APPROVED, rollback, by=by, position=step.position, name=step.name, reason=reason)
     if rollback.state == RollbackState.RUNNING:
         run_end.mark_needs_operator(rollback, step, reason)

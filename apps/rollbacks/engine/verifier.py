@@ -112,7 +112,7 @@ def _record_verification(
     if seconds_left <= 0:
         _handle_timeout(run, step, verification, provider_error)
         return 0.0
-    update(step, ("indicators", "proof"))  # the fields that _apply_readings set
+    update(step, ("indicators", "readings"))  # the fields that _apply_readings set
     if has_progress:
         record_run_event(events.STEP_OBSERVED, run, by=SYSTEM, position=position, message=verification.message)
     return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
@@ -145,7 +145,7 @@ def _save_passing_time(
         previous, PASSING_BY_STATUS[verification.status], database_now(), timedelta(seconds=required_seconds)
     )
     step.hold_progress = progress.as_row()
-    update(step, ("proof", "hold_progress"))  # "proof" holds the poll's readings, which the caller has set
+    update(step, ("readings", "hold_progress"))  # the caller has set the readings
     return progress
 
 
@@ -284,11 +284,11 @@ def _run_provider_check_step(leased_run: LeasedRun, planned_step: PlannedStep, j
 def _apply_readings(step: Step, verification: Verification, planned_step: PlannedStep) -> bool:
     """Copy a verification's results onto the step without saving. Return True if more result lines pass than before.
 
-    `step.proof` holds the result lines (readings) shown to users, `step.baseline` the values kept for later use,
+    `step.readings` holds the result lines shown to users, `step.baseline` the values kept for later use,
     and `step.indicators` the statuses shown beside the step.
     """
-    passed_before = sum(reading["mark"] == "done" for reading in step.proof)
-    step.proof = [{"mark": mark, "text": text} for mark, text in verification.readings]
+    passed_before = sum(reading["mark"] == "done" for reading in step.readings)
+    step.readings = [{"mark": mark, "text": text} for mark, text in verification.readings]
     if verification.counts:  # row counts, to compare with those taken before the run's changes
         step.baseline = row_counts.add_comparison(
             step.baseline, verification.counts, planned_step.spec["check"]["parameters"]
@@ -305,7 +305,7 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
             "at": database_now().isoformat(),
         }
         step.indicators = {**step.indicators, "serving": indicator}  # shows whether the change has taken effect
-    passed_now = sum(reading["mark"] == "done" for reading in step.proof)
+    passed_now = sum(reading["mark"] == "done" for reading in step.readings)
     return passed_now > passed_before
 
 

@@ -254,7 +254,7 @@ def _get_outcome(step: Step, *, was_marked_done: bool) -> Finding | None:
 
 
 def _describe_attempts(group: AttemptGroup, rollback: Rollback) -> Finding:
-    details = format_with_versions(f"{group.latest.message} {group.latest.verdict}", rollback)
+    details = format_with_versions(f"{group.latest.message} {group.latest.reconciliation_message}", rollback)
     return Finding(group.mark, f"{group.title}. {details}".strip(), group.latest.intended_at)
 
 

@@ -71,7 +71,9 @@ def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Appr
     resumed_step = new_credentials.accept(rollback, position, by=by, reason=reason, open_requests=open_requests)
     if resumed_step:  # nothing else was blocking the step
         return resumed_step
-    was_denied = Step.objects.filter(rollback=rollback, position=position, agreement=StepApprovalState.REFUSED).exists()
+    was_denied = Step.objects.filter(
+        rollback=rollback, position=position, approval_state=StepApprovalState.REFUSED
+    ).exists()
     if was_denied:
         return results.request_approval_again(rollback, position, by=by, reason=reason)
     if resume_point.awaits_resume_at(rollback, position):  # the run only needs to be resumed

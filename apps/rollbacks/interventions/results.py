@@ -201,7 +201,7 @@ def _get_request_details(approval_request: ApprovalRequest) -> RequestDetails:
 
 def is_approval_denied(step: Step) -> bool:
     """Return True if the step is pending because its approval was not granted."""
-    return step.state == StepState.PENDING and step.agreement == StepApprovalState.REFUSED
+    return step.state == StepState.PENDING and step.approval_state == StepApprovalState.REFUSED
 
 
 @transaction.atomic
@@ -209,9 +209,9 @@ def request_approval_again(rollback: Rollback, position: int, *, by: Person, rea
     """Have the engine create a new approval request for the step. Raises `ApplicationError`."""
     step = _lock_unapproved_step(rollback, position, by, reason)
     rollback = step.rollback
-    step.agreement = StepApprovalState.NEEDED
+    step.approval_state = StepApprovalState.NEEDED
     step.message = ""
-    step.save(update_fields=["agreement", "message"])
+    step.save(update_fields=["approval_state", "message"])
     record_run_event(events.STEP_APPROVAL_REQUESTED_AGAIN, rollback, by=by, position=position, reason=reason.strip())
     resume_run(rollback)
     return step

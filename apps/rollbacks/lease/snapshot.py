@@ -61,7 +61,7 @@ def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
         message=attempt.message,
         retry_at=attempt.retry_at,
         cause=reconciliation_error or attempt.cause,
-        verdict=attempt.verdict,
+        reconciliation_message=attempt.reconciliation_message,
     )
 
 
@@ -72,15 +72,14 @@ def _snapshot_step(
     undo_attempts: dict[str, list[AttemptSnapshot]],
 ) -> StepSnapshot:
     """Combine a step's stored state, plan and attempts into the immutable view that the scheduler reads."""
-    needs_baseline_row_counts = planned_step.compares_row_counts and not step.baseline
     return StepSnapshot(
         position=step.position,
         kind=step.kind,
         state=step.state,
         on_failure=step.on_failure,
         name=step.name,
-        parts=planned_step.parts,  # the items that the step acts on, one at a time
-        already=frozenset(step.baseline.get("already", [])),  # the items that needed no change
+        parts=planned_step.parts,
+        satisfied_parts=frozenset(step.baseline.get("already", [])),
         attempts=apply_attempts,
         undo_attempts=undo_attempts,
         max_attempts=step.max_attempts,
@@ -91,13 +90,13 @@ def _snapshot_step(
         undo_until=step.undo_until,
         message=step.message,
         cause=step.cause,
-        approval_state=step.agreement,
+        approval_state=step.approval_state,
         interruptible=planned_step.spec.get("interruptible", True),
-        turns_on=planned_step.spec.get("turns_on", ""),  # the name of the toggle that the step switches
+        turns_on=planned_step.spec.get("turns_on", ""),
         turns_off=planned_step.spec.get("turns_off", ""),
-        to_count=needs_baseline_row_counts,
-        uncounted=step.baseline.get("uncounted", ""),  # why counting the rows failed
-        tried_until=_get_retry_deadline(step),
+        needs_baseline_row_counts=planned_step.compares_row_counts and not step.baseline,
+        row_count_error=step.baseline.get("uncounted", ""),
+        retry_deadline=_get_retry_deadline(step),
     )
 
 
@@ -122,19 +121,18 @@ class AttemptSnapshot:
     message: str = ""
     retry_at: datetime | None = None
     cause: Cause | None = None
-    verdict: str = ""
+    reconciliation_message: str = ""
 
 
 @dataclass(frozen=True)
 class StepSnapshot:
     """The scheduler's view of a step.
 
-    - `parts` are applied one by one; those in `already` were already in the desired state.
+    - `parts` are applied one by one; `satisfied_parts` were already in the desired state.
     - `reviewed_attempts` and `last_reviewed_attempt` record an operator's retry; see `count_reviewed`.
     - A step that is not `interruptible` runs to completion at the provider.
     - `turns_on` and `turns_off` name the toggle that the step switches.
-    - A row count check has `to_count` until rows are counted; `uncounted` is why that failed.
-    - An optional step is not retried after `tried_until`.
+    - Only an optional step has a `retry_deadline`.
     - An accepted undo must be verified before `undo_until`.
     """
 
@@ -144,7 +142,7 @@ class StepSnapshot:
     on_failure: str = "halt"
     name: str = ""
     parts: Sequence[str] = ("",)
-    already: frozenset[str] = frozenset()
+    satisfied_parts: frozenset[str] = frozenset()
     attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     undo_attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     max_attempts: int = 5
@@ -159,9 +157,9 @@ class StepSnapshot:
     interruptible: bool = True
     turns_on: str = ""
     turns_off: str = ""
-    to_count: bool = False
-    uncounted: str = ""
-    tried_until: datetime | None = None
+    needs_baseline_row_counts: bool = False
+    row_count_error: str = ""
+    retry_deadline: datetime | None = None
 
     def count_reviewed(self, kind: str, part: str) -> int:
         """Return how many attempts preceded an operator's last retry. Those do not count towards `max_attempts`.

@@ -247,7 +247,7 @@ class Step(OrganisationRow):
     message = models.TextField(blank=True)
     cause = models.JSONField(null=True)  # the provider error that stopped it or its undo; see causes.py
     indicators: JSONOf[dict[str, Indicator]] = models.JSONField(default=dict, db_column="lamps")
-    proof: JSONOf[list[StoredReading]] = models.JSONField(default=list)
+    readings: JSONOf[list[StoredReading]] = models.JSONField(default=list, db_column="proof")
     baseline: JSONOf[StepBaseline] = models.JSONField(default=dict)
     hold_progress: JSONOf[StoredHold | None] = models.JSONField(null=True, db_column="holding")
     compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
@@ -257,9 +257,9 @@ class Step(OrganisationRow):
     # stored only the highest.
     reviewed_attempts = models.JSONField(null=True)
     last_reviewed_attempt = models.PositiveSmallIntegerField(default=0, db_column="allowed_after")
-    agreement = models.CharField(
-        max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True
-    )  # see 0008
+    approval_state = models.CharField(
+        max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True, db_column="agreement"
+    )
     approval_request = TenantForeignKey(
         "approvals.ApprovalRequest", null=True, related_name="+", db_column="question_id"
     )  # its latest approval request
@@ -351,7 +351,7 @@ class Attempt(FrequentRow):
     status = models.PositiveSmallIntegerField(null=True)
     message = models.TextField(blank=True)  # describes the provider's response
     cause = models.JSONField(null=True)  # null if it was accepted; see causes.py
-    verdict = models.TextField(blank=True, default="", db_default="")  # what reconciliation concluded
+    reconciliation_message = models.TextField(blank=True, default="", db_default="", db_column="verdict")
     retryable = models.BooleanField(default=False)
     needs_operator = models.BooleanField(default=False)
     retry_at = models.DateTimeField(null=True)

@@ -219,5 +219,5 @@ def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
     if attempt is None:
         return {"state": "pending", "fact": part, "text": "no request sent"}
     if attempt.state in APPLIED_STATES:
-        return {"state": "passed", "fact": part, "text": attempt.verdict or attempt.message}
+        return {"state": "passed", "fact": part, "text": attempt.reconciliation_message or attempt.message}
     return {"state": ATTEMPT_DISPLAY_STATES.get(attempt.state, "unknown"), "fact": part, "text": attempt.message}

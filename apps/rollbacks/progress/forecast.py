@@ -52,7 +52,8 @@ def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) 
 
 def find_step_awaiting_approval(steps: Iterable[Step]) -> Step | None:
     return next(
-        (step for step in steps if step.state == StepState.PENDING and step.agreement == StepApprovalState.ASKED), None
+        (step for step in steps if step.state == StepState.PENDING and step.approval_state == StepApprovalState.ASKED),
+        None,
     )
 
 

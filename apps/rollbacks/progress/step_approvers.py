@@ -32,7 +32,7 @@ def list_step_cards(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step
         cards.append({**build_card(approval_request), "label": capfirst(label)})
     if rollback.state in FINAL_STATES:
         return cards
-    requested = {step.position for step in steps if step.is_done or step.agreement in REQUESTED_STATES}
+    requested = {step.position for step in steps if step.is_done or step.approval_state in REQUESTED_STATES}
     terms = get_step_terms([spec for spec in plan["steps"] if spec["position"] not in requested])
     unsaved_requests = build_requests_for_terms(rollback.environment, rollback.requester, list(terms.values()))
     for label, unsaved_request in zip(terms, unsaved_requests, strict=True):

@@ -99,7 +99,7 @@ def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[st
 
 def list_readings(step: Step, rollback: Rollback) -> list[dict[str, str]]:
     """Return the verification reading for each location, as a mark and text."""
-    return [_parse_reading(line["mark"], format_with_versions(line["text"], rollback)) for line in step.proof]
+    return [_parse_reading(line["mark"], format_with_versions(line["text"], rollback)) for line in step.readings]
 
 
 class LocationCount(NamedTuple):
@@ -110,7 +110,7 @@ class LocationCount(NamedTuple):
 
 
 def count_verified(step: Step | None) -> LocationCount:
-    readings = step.proof if step and not _has_progress_lines(step) else []
+    readings = step.readings if step and not _has_progress_lines(step) else []
     return LocationCount(verified=sum(reading["mark"] == "done" for reading in readings), total=len(readings))
 
 
@@ -121,7 +121,7 @@ def get_support_url(step: Step) -> str:
 
 def _has_progress_lines(step: Step) -> bool:
     """Return True if `proof` holds the last output of a long call, which verification later replaces."""
-    return step.kind == "action" and not step.applied_at and all(line["mark"] == "running" for line in step.proof)
+    return step.kind == "action" and not step.applied_at and all(line["mark"] == "running" for line in step.readings)
 
 
 def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, object]:
@@ -218,7 +218,7 @@ def _build_approval_fields(
         StepApprovalState.REFUSED: step.message,
     }
     state_labels = {StepApprovalState.ASKED: "Waiting for approval", StepApprovalState.REFUSED: "Rejected"}
-    approval_state = StepApprovalState(step.agreement)
+    approval_state = StepApprovalState(step.approval_state)
     return {
         "result": lines[approval_state],
         "line": lines[approval_state],

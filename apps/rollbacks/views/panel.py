@@ -213,7 +213,7 @@ def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]
     step_rows = annotate_cleanup(build_step_outlines(rollback, run.steps, run.plan), run.active_toggles)
     current_step = find_current_step(rollback, run.steps, run.active_toggles)
     needs_operator = rollback.state == RollbackState.NEEDS_OPERATOR
-    step_awaits_approval = any(step.agreement == StepApprovalState.ASKED for step in run.steps)
+    step_awaits_approval = any(step.approval_state == StepApprovalState.ASKED for step in run.steps)
     may_have_open_requests = step_awaits_approval or needs_operator  # otherwise the query can be skipped
     step_options = list_options(rollback, current_step, person) if current_step and needs_operator else []
     enabled_options = [option for option in step_options if not option.why_not]

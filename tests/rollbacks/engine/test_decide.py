@@ -40,7 +40,7 @@ COMPARE_MANUALLY_MESSAGE = "Could not record row counts before the run: x Compar
         (make_run(make_step()), Send(1, "")),
         (make_run(make_step(attempts=make_attempts("succeeded"))), Verify(1)),
         (make_run(make_step(attempts=make_attempts("reconciled_applied"))), Verify(1)),
-        (make_run(make_step(already=frozenset({""}))), Verify(1)),
+        (make_run(make_step(satisfied_parts=frozenset({""}))), Verify(1)),
         (make_run(make_step(state="verifying", attempts=make_attempts("succeeded"))), Verify(1)),
         (make_run(make_step(kind="check")), Verify(1)),
         (make_run(make_step(attempts=make_attempts("in_flight"))), Reconcile(1)),
@@ -105,15 +105,21 @@ COMPARE_MANUALLY_MESSAGE = "Could not record row counts before the run: x Compar
         ),
         (make_run(make_step(state="running"), make_step(2, "pending", approval_state="needed")), Send(1, "")),
         (
-            make_run(make_step(state="pending"), make_step(2, "pending", kind="check", to_count=True)),
+            make_run(make_step(state="pending"), make_step(2, "pending", kind="check", needs_baseline_row_counts=True)),
             CountBaselineRows(2),
         ),
         (
-            make_run(make_step(kind="check", state="pending"), make_step(2, "pending", kind="check", to_count=True)),
+            make_run(
+                make_step(kind="check", state="pending"),
+                make_step(2, "pending", kind="check", needs_baseline_row_counts=True),
+            ),
             BeginStep(1),
         ),
-        (make_run(make_step(kind="check", uncounted="x", on_failure="continue")), Fail(1, COMPARE_MANUALLY_MESSAGE)),
-        (make_run(make_step(kind="check", uncounted="x")), AskOperator(1, COMPARE_MANUALLY_MESSAGE)),
+        (
+            make_run(make_step(kind="check", row_count_error="x", on_failure="continue")),
+            Fail(1, COMPARE_MANUALLY_MESSAGE),
+        ),
+        (make_run(make_step(kind="check", row_count_error="x")), AskOperator(1, COMPARE_MANUALLY_MESSAGE)),
         (make_run(make_step(state="skipped", approval_state="asked"), make_step(2, "pending")), BeginStep(2)),
         (make_run(make_step(state="pending", approval_state="needed"), pause_requested=True), Finish("paused")),
         (
@@ -179,7 +185,7 @@ def test_optional_step_is_retried_until_deadline() -> None:
     optional_step = make_step(
         on_failure="continue",
         attempts=make_attempts("not_sent", retryable=True, message="Unavailable."),
-        tried_until=NOW,
+        retry_deadline=NOW,
     )
     assert decide(make_run(optional_step), NOW - timedelta(seconds=1)) == Send(1, "")
     assert decide(make_run(optional_step), NOW) == Fail(1, "Unavailable.")

@@ -81,7 +81,7 @@ def slow_rollback(scenario: Scenario, tmp_path: Path, settings: Any, monkeypatch
 def wait_for_output(rollback: Rollback) -> None:
     """Wait until the command's first output line is stored on the step."""
     deadline = time.monotonic() + 20
-    while not rollback.steps.get().proof:
+    while not rollback.steps.get().readings:
         assert time.monotonic() < deadline, "Timed out waiting for the command's output."
         time.sleep(0.05)  # the heartbeat thread writes it
 

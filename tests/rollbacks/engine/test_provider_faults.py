@@ -150,7 +150,7 @@ def test_cancelled_run_verifies_ambiguous_attempt_that_applied(scenario: Any) ->
 
 def test_pause_does_not_count_against_check_timeout(scenario: Any) -> None:
     rollback = scenario.approve(scenario.propose(FAILING_CHECK_PLAYBOOK))
-    scenario.run(rollback, until=lambda run: run.steps.get().proof)
+    scenario.run(rollback, until=lambda run: run.steps.get().readings)
     lifecycle.pause(rollback, by=scenario.rae, reason="Let us repair it")
     assert scenario.run(rollback).state == "paused"
     rollback.steps.update(started_at=rollback.steps.get().started_at - timedelta(hours=1))

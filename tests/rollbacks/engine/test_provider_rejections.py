@@ -130,7 +130,7 @@ def test_reconciliation_keeps_the_provider_response(scenario: Scenario) -> None:
     for attempt in rollback.attempts.all():
         assert (attempt.state, attempt.cause["provider_message"]) == ("reconciled_not_applied", "Edge is down")
         assert "Edge is down" in attempt.message
-        assert attempt.verdict
+        assert attempt.reconciliation_message
 
 
 def test_stop_and_ask_waits_for_a_decision_after_any_failure(scenario: Scenario) -> None:

@@ -200,7 +200,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     url, browser = group.get_absolute_url(), sign_in(fleet.rae)
     response = get_page(browser, url)
     assert re.findall(r'data-serving="(.*?)"', response.content.decode()) == ["v1.2.0"] * 3
-    assert [member.run.environment for member in response.context["progress"].stopped] == [fleet.web]
+    assert [member.rollback.environment for member in response.context["progress"].stopped] == [fleet.web]
     assert response.context["progress"].lapses_at > group.waiting_since
     assert response.context["choices"]["continue_permission"]
     assert "Start stage 2 anyway" in get_incident_page(browser, fleet).text

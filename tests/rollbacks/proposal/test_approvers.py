@@ -45,7 +45,7 @@ def test_run_lists_a_gate_before_and_after_its_approval(scenario: Scenario) -> N
     assert "Cleo" in page.partition("data-step-approvers")[2]
 
     vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.ava)
-    scenario.run(rollback, until=lambda run: run.steps.filter(agreement="asked").exists(), seconds=10)
+    scenario.run(rollback, until=lambda run: run.steps.filter(approval_state="asked").exists(), seconds=10)
     gate_request = ApprovalRequest.objects.get(kind="hotfix.gate")
     assert f"View {rollback.reference}" in sign_in(scenario.cleo).get(f"/approvals/{gate_request.pk}/").text
     cast_vote(gate_request, Ballot("approve", gate_request.content_hash), by=scenario.cleo)

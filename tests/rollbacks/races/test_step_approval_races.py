@@ -111,14 +111,14 @@ def test_step_approval_racing_with_closure_has_one_outcome(
     approval_request.refresh_from_db()
     step = Step.objects.get(rollback=rollback, position=2)
     approve_votes = Vote.objects.filter(approval_request=approval_request, decision="approve")
-    if step.agreement == "granted":
+    if step.approval_state == "granted":
         assert approval_request.state == "granted"
         assert approve_votes.filter(consumed_at__isnull=False).count() == 2
     else:
         assert approval_request.state != "granted"
         assert not approve_votes.filter(consumed_at__isnull=False).exists()
     if rival == "expiry":
-        assert step.agreement == "refused"
+        assert step.approval_state == "refused"
 
 
 def test_no_concurrent_intent_commits_before_step_approval(

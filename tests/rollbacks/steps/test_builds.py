@@ -110,7 +110,7 @@ def test_hotfix_is_shown_to_approver_and_recorded_once(
         push = {"repository": "motion-mavericks/portal", "branch": "hotfix/MM-12", "message": "Fix share links"}
         commit = scenario.outside.run_action("github", "commit", **push)["sha"]
     complete_manual_step(scenario, run, 2)
-    scenario.run(run, until=lambda run: run.steps.filter(agreement="asked").exists(), seconds=300)
+    scenario.run(run, until=lambda run: run.steps.filter(approval_state="asked").exists(), seconds=300)
     fetch_due()
     gate = run.steps.get(position=5).approval_request
     client.force_login(scenario.ava.user)

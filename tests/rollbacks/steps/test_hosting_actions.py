@@ -56,7 +56,7 @@ def test_blue_green_succeeds_when_public_url_serves_target(scenario: Any) -> Non
     rollback = scenario.run(scenario.approve(scenario.propose(BLUE_GREEN_PLAYBOOK)))
     assert rollback.state == "succeeded", rollback.reason
     step = rollback.steps.get(position=1)
-    assert any("is serving" in line["text"] and scenario.good.reference in line["text"] for line in step.proof)
+    assert any("is serving" in line["text"] and scenario.good.reference in line["text"] for line in step.readings)
     assert [effect["kind"] for effect in scenario.outside.effects("vercel")] == ["alias"]
 
 

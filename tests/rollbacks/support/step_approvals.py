@@ -36,7 +36,7 @@ steps:
 
 def is_awaiting_step_approval(rollback: Rollback) -> bool:
     """Return True if a step's approval was requested and the run is idle."""
-    is_requested = Step.objects.filter(rollback=rollback, agreement="asked").exists()
+    is_requested = Step.objects.filter(rollback=rollback, approval_state="asked").exists()
     return is_requested and Rollback.objects.filter(pk=rollback.pk, lease_owner="", wake_at=None).exists()
 
 

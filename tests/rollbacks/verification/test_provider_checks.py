@@ -73,7 +73,7 @@ def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor
     step = rollback.steps.get()
     # The stub vendor reports 0.2% from 1,200 samples by default.
     assert step.message == "Share of failed requests: 0.2% over 5 min (1200 samples); expected below 1%."
-    assert step.proof == [{"mark": "done", "text": step.message}]
+    assert step.readings == [{"mark": "done", "text": step.message}]
     assert any("Foreign: Share of failed requests" in text for text in LogLine.objects.values_list("text", flat=True))
     assert "Foreign" in browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
@@ -85,7 +85,7 @@ def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) 
     step = rollback.steps.get()
     assert step.state == "failed"
     assert "7.5% over 5 min" in step.message
-    assert step.proof[0]["mark"] == "failed"
+    assert step.readings[0]["mark"] == "failed"
     assert len(vendor.requested_paths) == 2, "polled only at the start and at the timeout"
     assert step.started_at
     assert step.finished_at
@@ -98,10 +98,10 @@ def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) 
 def test_unreadable_check_does_not_fail_before_timeout(scenario: Any, vendor: FakeVendor) -> None:
     vendor.broken = 503
     rollback = scenario.approve(scenario.propose(HEALTH_CHECK_PLAYBOOK))
-    rollback = scenario.run(rollback, until=lambda run: bool(run.steps.get().proof))
+    rollback = scenario.run(rollback, until=lambda run: bool(run.steps.get().readings))
     step = rollback.steps.get()
     assert step.state == "running"
-    assert step.proof[0]["mark"] == "unknown"
+    assert step.readings[0]["mark"] == "unknown"
     vendor.broken = 0
     assert scenario.run(rollback).state == "succeeded"
 

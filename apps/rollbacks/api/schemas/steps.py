@@ -32,7 +32,9 @@ class StepAttempt(AliasedSchema):
     status: int | None = Field(description="The HTTP status of the provider's response.")
     message: str
     cause: Verbatim[Cause] | None
-    verdict: str = Field(description="What reconciliation concluded about an unknown outcome, or empty.")
+    reconciliation_message: str = Field(
+        serialization_alias="verdict", description="What reconciliation concluded about an unknown outcome, or empty."
+    )
     is_partial: bool = Field(serialization_alias="partial", description="Whether it made changes before it failed.")
     sent_at: datetime | None
     finished_at: datetime | None
@@ -92,7 +94,7 @@ class RollbackStep(ResponseSchema):
             state=StepState(step.state),
             support=get_support_url(step),
             counts=cast(list[StepRowCount], row_counts),
-            approval_state=step.agreement,
+            approval_state=step.approval_state,
             approval=step.approval_request_id,
             attempts=[StepAttempt.model_validate(attempt) for attempt in step.attempts.all()],
             runner_job=RunnerJobResponse.from_summary(jobs.latest) if jobs and jobs.latest else None,

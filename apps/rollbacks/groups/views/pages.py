@@ -74,7 +74,7 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         **build_panel_context(request, progress, options),
         "cursor": cursor,
         "error_field": error_field,
-        "services": list(dict.fromkeys(member.run.service for member in progress.members)),
+        "services": list(dict.fromkeys(member.rollback.service for member in progress.members)),
         "submitted": read_submitted_ballot(request, group, request.POST),
     }
     return render(request, "rollbacks/groups/detail.html", context, status=status)

@@ -47,45 +47,41 @@ class MemberProgress(LoadedRun):
     visibility: Visibility  # the viewer's
 
     @property
-    def run(self) -> Rollback:
-        return self.rollback
-
-    @property
     def has_started(self) -> bool:
         """Whether its stage was allowed to start."""
-        return self.run.group_stage <= self.group.current_stage
+        return self.rollback.group_stage <= self.group.current_stage
 
     @property
     def current_step(self) -> Step | None:
-        if not self.has_started or self.run.state in FINAL_STATES:
+        if not self.has_started or self.rollback.state in FINAL_STATES:
             return None
         return next((step for step in self.steps if not step.is_finished), None)
 
     @property
     def step_awaiting_approval(self) -> Step | None:
-        return None if self.run.state in FINAL_STATES else find_step_awaiting_approval(self.steps)
+        return None if self.rollback.state in FINAL_STATES else find_step_awaiting_approval(self.steps)
 
     @cached_property
     def failure(self) -> FailureSummary | None:
         """A summary of what stopped this rollback, if anything. None if it was cancelled before any step ran."""
-        if self.run.state == RollbackState.CANCELLED and not any(map(has_run, self.steps)):
+        if self.rollback.state == RollbackState.CANCELLED and not any(map(has_run, self.steps)):
             return None
-        return build_summary(self.run, self.plan, self.steps)
+        return build_summary(self.rollback, self.plan, self.steps)
 
     @property
     def failed_checks(self) -> list[FollowUpStage]:
         """The follow-up stages that failed or were inconclusive."""
-        return [stage for stage in self.run.stages.all() if stage.state in {StageState.FAILED, StageState.UNKNOWN}]
+        return [stage for stage in self.rollback.stages.all() if stage.state in {StageState.FAILED, StageState.UNKNOWN}]
 
     @property
     def frozen_steps(self) -> list[FrozenStep]:
-        if self.run.state in FINAL_STATES:
+        if self.rollback.state in FINAL_STATES:
             return []
-        return list_frozen_steps(self.run, self.steps, self.run.environment.freeze_switch, self.visibility)
+        return list_frozen_steps(self.rollback, self.steps, self.rollback.environment.freeze_switch, self.visibility)
 
     @cached_property
     def live_status(self) -> LiveStatus:
-        return get_live_status(self.run.environment)
+        return get_live_status(self.rollback.environment)
 
     @property
     def is_live_confirmed(self) -> bool:
@@ -93,10 +89,10 @@ class MemberProgress(LoadedRun):
         status = self.live_status
         if status.release is None or status.seen_at is None:
             return False
-        is_only_registered = self.run.environment.live_source == SOURCE_REGISTRATION  # a claim, not an observation
+        is_only_registered = self.rollback.environment.live_source == SOURCE_REGISTRATION  # a claim, not an observation
         if is_only_registered or status.warnings:
             return False
-        was_seen_after_run = self.run.finished_at is not None and status.seen_at > self.run.finished_at
+        was_seen_after_run = self.rollback.finished_at is not None and status.seen_at > self.rollback.finished_at
         if was_seen_after_run:
             return True
         # The observation may predate this rollback's changes, so trust it only if they were verified.
@@ -133,7 +129,7 @@ class GroupProgress:
     @property
     def title(self) -> str:
         """The title that names the visible environments. The stored title only counts them, since everyone sees it."""
-        environments = [member.run.environment for member in self.members]
+        environments = [member.rollback.environment for member in self.members]
         verb = "Roll back" if self.switches_releases else "Apply a fix to"
         return f"{verb} {format_environments(environments, len(self.status.members))}"
 
@@ -154,7 +150,7 @@ class GroupProgress:
         return [
             StageProgress(
                 number=number,
-                members=[member for member in self.members if member.run.group_stage == number],
+                members=[member for member in self.members if member.rollback.group_stage == number],
                 total=len(runs),
                 verified_count=_count_verified(runs),
                 has_started=number <= self.group.current_stage,
@@ -169,9 +165,9 @@ class GroupProgress:
         if not self.group.cancel_requested:  # a cancelled run is a problem only if the group was not cancelled
             stopped_states |= {RollbackState.CANCELLED, RollbackState.SUPERSEDED}
         started = [member for member in self.members if member.has_started]
-        stopped = [member for member in started if member.run.state in stopped_states or member.failure]
-        needing_operator = [member for member in stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
-        others = [member for member in stopped if member.run.state != RollbackState.NEEDS_OPERATOR]
+        stopped = [member for member in started if member.rollback.state in stopped_states or member.failure]
+        needing_operator = [member for member in stopped if member.rollback.state == RollbackState.NEEDS_OPERATOR]
+        others = [member for member in stopped if member.rollback.state != RollbackState.NEEDS_OPERATOR]
         return needing_operator + others
 
     @property
@@ -308,8 +304,8 @@ def _describe_outcomes(members: Sequence[MemberProgress]) -> str:
     """Return "Failed: api eu. Cancelled: 12 environments." for the members that have not succeeded."""
     names_by_label: dict[str, list[str]] = {}
     for member in members:
-        if member.run.state != RollbackState.SUCCEEDED:
-            names_by_label.setdefault(member.run.get_state_display(), []).append(str(member.run.environment))
+        if member.rollback.state != RollbackState.SUCCEEDED:
+            names_by_label.setdefault(member.rollback.get_state_display(), []).append(str(member.rollback.environment))
 
     sentences = []
     for label, names in names_by_label.items():

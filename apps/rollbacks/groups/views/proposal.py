@@ -190,15 +190,15 @@ def _get_remaining_rows(request: Request, incident: Incident) -> Rows:
     if progress is None or get_survivor(progress.group.incident) != incident:
         raise NotFoundError("Not found.")
     members = list_remaining(progress)
-    stages = sorted({member.run.group_stage for member in members})
+    stages = sorted({member.rollback.group_stage for member in members})
     # Keep the order of the stages, but close the gaps left by those that succeeded.
     new_stage_numbers = {stage: number for number, stage in enumerate(stages, start=1)}
     return {
-        member.run.environment_id: {
+        member.rollback.environment_id: {
             **SELECTED,
-            **get_form_values(member.run),
-            "playbook": member.run.revision.playbook.slug,
-            "stage": str(new_stage_numbers[member.run.group_stage]),
+            **get_form_values(member.rollback),
+            "playbook": member.rollback.revision.playbook.slug,
+            "stage": str(new_stage_numbers[member.rollback.group_stage]),
         }
         for member in members
     }

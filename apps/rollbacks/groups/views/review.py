@@ -17,9 +17,9 @@ from apps.rollbacks.presenters import SharedItem, collect
 
 def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
     """Return the approval cards of a multi-environment rollback. Members with the same rule and votes share one."""
-    requests = [member.run.approval_request for member in members]
+    requests = [member.rollback.approval_request for member in members]
     prefetch_related_objects(requests, *CARD_PREFETCHES, "confirmed_by")
-    shared_requests = collect(members, lambda member: [member.run.approval_request], key=_get_approval_key)
+    shared_requests = collect(members, lambda member: [member.rollback.approval_request], key=_get_approval_key)
     return [
         SharedItem(build_card(section.value), section.members, section.applies_to_all) for section in shared_requests
     ]
@@ -29,8 +29,8 @@ def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberPr
     """Group stopped rollbacks by their state and failure message. Each item's value is one example from its group."""
 
     def get_failure_key(member: MemberProgress) -> Hashable:
-        lines = member.failure.lines if member.failure else [member.run.reason]
-        return (member.run.state, *lines)
+        lines = member.failure.lines if member.failure else [member.rollback.reason]
+        return (member.rollback.state, *lines)
 
     failures = collect(stopped, list_values=lambda member: [member], key=get_failure_key)
     # `collect` sets `applies_to_all` if all of `stopped` share a failure, but other environments may not have stopped.
@@ -49,7 +49,7 @@ def _get_approval_key(approval_request: ApprovalRequest) -> Hashable:
 
 def build_plan_context(member: MemberProgress, role_labels: Mapping[str, str]) -> dict[str, object]:
     """Return the display context of one environment's rollback plan."""
-    run = member.run
+    run = member.rollback
     plan = member.plan
     rows = [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]]
     # Replace the target's environment-specific reference with its version, so that equivalent plans compare equal.

@@ -38,7 +38,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
     now = timezone.now()
     approval_sections = review.list_approval_sections(members)
     is_pending = group.state == RollbackState.AWAITING_APPROVAL
-    requests = [member.run.approval_request for member in members]
+    requests = [member.rollback.approval_request for member in members]
     open_requests = [request for request in requests if request.state == ApprovalState.OPEN]
     plan_review = PlanReview(members)
     role_labels = approval_sections[0].value["names"]  # every approval card has loaded them
@@ -87,13 +87,13 @@ def _list_runs_ahead(progress: GroupProgress, now: datetime) -> list[tuple[Membe
     if has_started or progress.group.finished_at:
         return []
     other_runs = Rollback.objects.active().exclude(group=progress.group)
-    environment_ids = [member.run.environment_id for member in progress.members]
+    environment_ids = [member.rollback.environment_id for member in progress.members]
     busy_ids = set(other_runs.filter(environment__in=environment_ids).values_list("environment_id", flat=True))
 
     runs_ahead = []
     for member in progress.members:
-        if member.run.environment_id in busy_ids:
-            run_ahead = find_run_ahead(member.run, now)
+        if member.rollback.environment_id in busy_ids:
+            run_ahead = find_run_ahead(member.rollback, now)
             if run_ahead:
                 runs_ahead.append((member, run_ahead))
     return runs_ahead
@@ -107,7 +107,7 @@ def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
     return [
         (freeze, format_scope(freeze))
         for freeze in freezes.select_related("created_by", "service", "environment__service").order_by("created_at")
-        if any(freeze.covers(member.run.environment) for member in progress.members)
+        if any(freeze.covers(member.rollback.environment) for member in progress.members)
     ]
 
 

@@ -66,7 +66,7 @@ def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict
     incident = get_survivor(group.incident)
     if incident.resolved_at or not can_see(person, incident):
         return None
-    members = [member for member in list_remaining(progress) if may_propose(person, member.run.environment)]
+    members = [member for member in list_remaining(progress) if may_propose(person, member.rollback.environment)]
     if len(members) > 1:
         query = urlencode({"incident": group.incident_id, "again": group.pk})
         label = f"Propose again for {len(members)} environments"
@@ -74,8 +74,8 @@ def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict
     if not members:
         return None
     [member] = members
-    if reproposal := find_reproposal(member.run, member.plan):
-        return {"url": reproposal.url, "label": f"Propose again for {member.run.environment}"}
+    if reproposal := find_reproposal(member.rollback, member.plan):
+        return {"url": reproposal.url, "label": f"Propose again for {member.rollback.environment}"}
     return None
 
 
@@ -84,7 +84,7 @@ def list_remaining(progress: GroupProgress) -> list[MemberProgress]:
     return [
         member
         for member in progress.members
-        if member.run.state in REPROPOSABLE_STATES and not has_reached_target(member.run)
+        if member.rollback.state in REPROPOSABLE_STATES and not has_reached_target(member.rollback)
     ]
 
 
@@ -130,8 +130,8 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
 
 def _build_coverage_context(progress: GroupProgress, vote_scope: VoteScope) -> dict[str, object]:
     """Return the environments that the viewer's decision covers."""
-    members = [member for member in progress.members if member.run.approval_request in vote_scope.requests]
-    environments = [member.run.environment for member in members]
+    members = [member for member in progress.members if member.rollback.approval_request in vote_scope.requests]
+    environments = [member.rollback.environment for member in members]
     return {
         "covered_count": len(vote_scope.requests),
         "covered_environments": format_environments(environments, len(vote_scope.requests)),
@@ -144,12 +144,12 @@ def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> Appr
     It is a copy of the request with the earliest deadline, with the data losses and risks of several plans combined.
     """
     members = progress.members
-    requests = [member.run.approval_request for member in members]
+    requests = [member.rollback.approval_request for member in members]
     joint_request = copy(min(requests, key=lambda request: request.current_deadline))
     joint_request.content_hash = progress.group.plan_hash
     joint_request.confirmation_text = vote_scope.confirmation_text
     if vote_scope.permission:  # a voter sees only the losses and risks that their vote would accept
-        plans = [member.plan for member in members if member.run.approval_request in vote_scope.requests]
+        plans = [member.plan for member in members if member.rollback.approval_request in vote_scope.requests]
         joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
         joint_request.risks = list(dict.fromkeys(risk for plan in plans for risk in list_planned_risks(plan)))
     else:
@@ -159,14 +159,14 @@ def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> Appr
 
 
 def _format_approver_names(progress: GroupProgress) -> str:
-    votes = (vote for member in progress.members for vote in member.run.approval_request.votes.all())
+    votes = (vote for member in progress.members for vote in member.rollback.approval_request.votes.all())
     names = sorted({vote.person.name for vote in votes if not vote.withdrawn_at})
     return join_names(names, "and") if names else ""
 
 
 def _list_dependent_names(person: Person, progress: GroupProgress) -> list[str]:
     """Return the visible services that depend on a member's service and are not rolled back themselves."""
-    services = {member.run.service for member in progress.members}
+    services = {member.rollback.service for member in progress.members}
     dependents = {dependent.service for service in services for dependent in list_dependents(service, person)}
     return sorted(service.name for service in dependents - services)
 
@@ -184,7 +184,7 @@ def _list_pending_requests(progress: GroupProgress) -> list[ApprovalRequest]:
     """Return the approval requests that still need votes. Of those that need the same roles, only one is listed."""
     requests_by_roles: dict[str, ApprovalRequest] = {}
     for member in progress.members:
-        request = member.run.approval_request
+        request = member.rollback.approval_request
         if request.state != ApprovalState.OPEN:
             continue
         if needs_no_approvers(request) or is_request_satisfied(request):
@@ -198,7 +198,7 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
     """Return the freeze form for one member's environment, which is enough to halt the whole group."""
     if progress.group.finished_at or progress.is_frozen:
         return ""
-    environments = (member.run.environment for member in progress.members)
+    environments = (member.rollback.environment for member in progress.members)
     environment = next((candidate for candidate in environments if may_freeze(person, "environment", candidate)), None)
     if environment is None:
         return ""
@@ -213,11 +213,11 @@ def _get_freeze_url(person: Person, progress: GroupProgress) -> str:
 def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]:
     """Return the context for deciding whether to start the next stage after one of the group's rollbacks stopped."""
     status = progress.status
-    awaiting_operator = [member for member in progress.stopped if member.run.state == RollbackState.NEEDS_OPERATOR]
+    awaiting_operator = [member for member in progress.stopped if member.rollback.state == RollbackState.NEEDS_OPERATOR]
     stuck = [member for member in awaiting_operator if member.failure]  # with a failure summary to display
     # Buttons such as Retry do not say which environment they act on, so offer them only if just one has stopped.
     failure = stuck[0].failure if stuck and len(progress.stopped) == 1 else None
-    step_options = list_options(stuck[0].run, failure.step, person) if failure else []
+    step_options = list_options(stuck[0].rollback, failure.step, person) if failure else []
     return {
         "stuck": stuck,
         "step_options": [option for option in step_options if not option.why_not],
