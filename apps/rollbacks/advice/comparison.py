@@ -17,6 +17,7 @@ from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.chart import ChartData
+from rollback_portal.text import format_count
 
 UNKNOWN_LABEL = "unknown"
 
@@ -86,10 +87,8 @@ def _describe_flags_only(rollback: Rollback, plan: PlanDocument) -> Alternative 
     flag_steps = [step for step in plan["steps"] if step["position"] in effect.positions]
     if any(map(is_irreversible, flag_steps)):
         return None
-    flag_count = len(effect.items)
-    noun = "flag" if flag_count == 1 else "flags"
     return Alternative(
-        name=f"Only disable {flag_count} feature {noun} from this release",
+        name=f"Only disable {format_count(len(effect.items), 'feature flag')} from this release",
         data_loss="None",
         undo="Re-enable the flags",
         remaining_impact="Changes that are not behind a flag remain live",

@@ -38,6 +38,7 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
+from rollback_portal.text import format_count
 
 if TYPE_CHECKING:
     from apps.rollbacks.models import Step
@@ -269,8 +270,7 @@ def _describe_last_attempt(attempts: Sequence[AttemptSnapshot]) -> str:
 def _describe_exhausted_retries(attempts: Sequence[AttemptSnapshot], attempt_count: int) -> str:
     """Explain why retries stopped. `attempt_count` excludes the `attempts` made before an operator's manual retry."""
     cause = attempts[-1].cause
-    noun = "attempt" if attempt_count == 1 else "attempts"
-    stopped = f"Automatic retries stopped after {attempt_count} {noun}."
+    stopped = f"Automatic retries stopped after {format_count(attempt_count, 'attempt')}."
     if cause is None or cause["status"] is None:  # no response status to report
         return f"{stopped} Last error: {_describe_last_attempt(attempts)}"
     is_same_error_each_time = all(attempt.cause == cause for attempt in attempts[-attempt_count:])

@@ -40,7 +40,7 @@ from apps.rollbacks.states import (
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 from rollback_portal.sdk.contract import IdempotencyClass
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 OPTION_LABELS = {
     "retry": "Retry",
@@ -311,7 +311,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
     """Return the options for a step whose approval was not granted: request it again, undo or skip."""
     undoable_positions = list_undoable_positions(rollback)
     if undoable_positions:
-        noun = "Step" if len(undoable_positions) == 1 else "Steps"
+        noun = pluralise(len(undoable_positions), "Step")
         ranges = format_ranges(sorted(undoable_positions))
         undo_text = (
             f"{noun} {ranges} will be undone in reverse order, as defined in the approved plan. "
@@ -425,5 +425,4 @@ def _format_steps(positions: list[int]) -> str:
     is_consecutive = positions == list(range(first, last + 1))
     if is_consecutive and len(positions) > 2:
         return f"steps {first} to {last}"
-    all_but_last = ", ".join(map(str, positions[:-1]))
-    return f"steps {all_but_last} and {last}"
+    return f"steps {join_names(map(str, positions))}"

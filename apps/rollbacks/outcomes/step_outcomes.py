@@ -18,6 +18,7 @@ from apps.rollbacks.states import (
     AttemptState,
     StepState,
 )
+from rollback_portal.text import pluralise
 
 
 @dataclass(frozen=True)
@@ -123,7 +124,7 @@ def format_ranges(positions: Sequence[int]) -> str:
 
 def format_steps(positions: Sequence[int]) -> str:
     """Format positions with their noun: "step 2" or "steps 1, 3–5"."""
-    return f"step{'' if len(positions) == 1 else 's'} {format_ranges(positions)}"
+    return f"{pluralise(len(positions), 'step')} {format_ranges(positions)}"
 
 
 def _get_deadline(attempt: Attempt) -> datetime | None:

@@ -8,8 +8,6 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 
-from django.template.defaultfilters import pluralize
-
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment
 from apps.playbooks.definition import (
     Definition,
@@ -23,7 +21,7 @@ from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 Steps = Sequence[StepSpec]
 
@@ -131,7 +129,7 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
     names = [f"“{step['name']}”" for step in steps]
     value = f"{len(steps)} steps"
     if len(steps) <= MAX_NAMED_ITEMS:
-        value = f"the step{pluralize(steps)} {join_names(names, 'and')}"
+        value = f"the {pluralise(len(steps), 'step')} {join_names(names, 'and')}"
     return Effect(operation, value, positions, _list_step_items(steps))
 
 

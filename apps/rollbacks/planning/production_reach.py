@@ -12,7 +12,7 @@ from apps.deployments.production import AccountUse, get_roles_reaching_productio
 from apps.playbooks.definition import ActionStep, Catalogue, Definition
 from apps.rollbacks.planning.plan_types import StepSpec
 from rollback_portal.sdk.contract import Risk
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 FLAG_ACTIONS = frozenset({"flags_off", "flags_on"})  # low risk, but visible to customers
 GENERIC_HTTP_PROVIDER = "http"  # can change anything, whatever its role
@@ -78,8 +78,8 @@ def explain_production_impact(environment: Environment, steps: Iterable[StepSpec
     warnings = []
     for resource, positions in positions_by_resource.items():
         if positions:
-            noun = "Step" if len(positions) == 1 else "Steps"
-            verb = "changes" if len(positions) == 1 else "change"
+            noun = pluralise(len(positions), "Step")
+            verb = pluralise(len(positions), "changes", "change")
             numbers = join_names([str(position) for position in sorted(positions)], "and")
             warnings.append(
                 f"{noun} {numbers} in {environment} {verb} {resource}, so this counts as a production change."

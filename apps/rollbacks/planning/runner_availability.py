@@ -10,6 +10,7 @@ from apps.providers.models import Runner, RunnerState
 from apps.providers.runner_environments import get_denial
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
+from rollback_portal.text import pluralise
 
 FINDING_CODE = "runner_unavailable"
 
@@ -28,7 +29,7 @@ class UnavailableRunner:
     @property
     def steps_label(self) -> str:
         """The steps that need the runner: "Step 2" or "Steps 1, 3"."""
-        return f"Step{'s' if len(self.positions) > 1 else ''} {', '.join(map(str, self.positions))}"
+        return f"{pluralise(len(self.positions), 'Step')} {', '.join(map(str, self.positions))}"
 
 
 def list_unavailable_runners(steps: Sequence[StepSpec]) -> list[UnavailableRunner]:

@@ -10,7 +10,7 @@ from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
 from rollback_portal.sdk.shared.catalogue.changes import Severity
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 READ_FINDING_CODE = "schema_read"
 MAX_LISTED_NAMES = 3
@@ -29,8 +29,7 @@ def describe_changes(changes: Sequence[AssessedChange]) -> str:
     sentences = [assessed.change.message for assessed in changes[:MAX_LISTED_NAMES]]
     remaining_count = len(changes) - len(sentences)
     if remaining_count:
-        noun = "change" if remaining_count == 1 else "changes"
-        sentences.append(f"{remaining_count} more {noun} may break it.")
+        sentences.append(f"{remaining_count} more {pluralise(remaining_count, 'change')} may break it.")
     return " ".join(sentences)
 
 

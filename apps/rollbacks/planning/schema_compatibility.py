@@ -33,7 +33,7 @@ from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 ADDITIVE = "additive"
 AVAILABILITY_ACTIONS = frozenset({"pause", "unpause"})  # they leave the schema as it is
@@ -241,8 +241,7 @@ class SchemaVerdict:
 
     def _format_breaking_migrations(self) -> str:
         breaking_ids = self._list_breaking_migration_ids()
-        noun = "migration" if len(breaking_ids) == 1 else "migrations"
-        return f"{noun} {format_names(breaking_ids)}"
+        return f"{pluralise(len(breaking_ids), 'migration')} {format_names(breaking_ids)}"
 
     def as_json(self, *, max_changes: int | None = MAX_PLANNED_CHANGES) -> SchemaVerdictSpec:
         """Serialize the verdict for the plan and the API. Timestamps are omitted to keep the plan's hash stable."""

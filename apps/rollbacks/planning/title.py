@@ -13,7 +13,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.effect_types import WORDING
 from apps.rollbacks.planning.effects import derive_effects
 from apps.rollbacks.planning.plan_types import PlanDocument
-from rollback_portal.text import join_names
+from rollback_portal.text import join_names, pluralise
 
 MAX_TITLE_LENGTH = 300  # of `ApprovalRequest.title`
 MAX_NAMED_ENVIRONMENTS = 6
@@ -59,7 +59,7 @@ def format_environments(environments: Sequence[Environment], total_count: int) -
     unnamed_count = total_count - len(named_environments)
     if not unnamed_count:
         return text
-    noun = "environment" if unnamed_count == 1 else "environments"
+    noun = pluralise(unnamed_count, "environment")
     return f"{text} and {unnamed_count} more {noun}" if text else f"{unnamed_count} {noun}"
 
 

@@ -15,6 +15,7 @@ from apps.rollbacks.outcomes.commits.queue import MAX_PROPOSAL_AGE, get_reposito
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import ComparisonStatus
+from rollback_portal.text import pluralise
 
 DIRECTION_VERBS = {"removed": "removes", "added": "adds"}
 STATUS_MESSAGES = {
@@ -145,4 +146,4 @@ def _describe_range(commit_range: dict[str, Any], pull_request_noun: str) -> str
 
 
 def _format_count(count: int, noun: str) -> str:
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+    return f"{count:,} {pluralise(count, noun)}"
