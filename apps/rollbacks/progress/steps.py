@@ -120,7 +120,7 @@ def get_support_url(step: Step) -> str:
 
 
 def _has_progress_lines(step: Step) -> bool:
-    """Return True if `proof` holds the last output of a long call, which verification later replaces."""
+    """Return True if the readings are the last output of a long call, which verification later replaces."""
     return step.kind == "action" and not step.applied_at and all(line["mark"] == "running" for line in step.readings)
 
 
