@@ -21,7 +21,7 @@ from apps.timeline.audit_log import System
 Subject = TypeVar("Subject", Rollback, RollbackGroup)
 
 
-def lock(subject: Subject) -> Subject:
+def lock(subject: Rollback | RollbackGroup) -> Rollback | RollbackGroup:
     """Lock a run, or a group and its members, until the transaction ends, and return a fresh instance."""
     if isinstance(subject, RollbackGroup):
         return coordinator.lock_group(subject.pk).group
