@@ -111,8 +111,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
             "monitoring_revision": watch.environment.monitoring_revision,
             "configuration": configuration_hash,
         },
-        # These people do not count as the second approver.
-        involvement_by_person=conflict_of_interest.find_watch_authors(watch),
+        involvement_by_person=conflict_of_interest.find_watch_authors(watch),  # they cannot approve it alone
         **build_request_options(evaluate_policy(watch)),
     )
     if reason := get_unsatisfiable_reason(approval_request, [slot.roles for slot in approval_request.slots.all()]):
