@@ -90,4 +90,4 @@ checklists:
       - {id: lost, text: "Identify the lost data and the affected agencies.", role: technical-lead, due_minutes: 60}
       - {id: recover, text: Recover as much data as possible from the preserved branch., role: technical-lead, due_business_days: 2}
       - {id: tell, text: Notify the agencies that lost changes., role: client-success-lead, due_minutes: 240}
-documentation_tasks: [Incident report, Change log (20-03)]
+documentation_tasks: [Incident report, Change log]

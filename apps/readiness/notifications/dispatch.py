@@ -29,8 +29,8 @@ from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers.models import Connection
 from apps.readiness.checks.schema import get_incompatibility_cause
+from apps.readiness.models import NotifiedCause, Problem
 from apps.readiness.notifications.messages import Change, build_message
-from apps.readiness.notifications.models import NotifiedCause, Problem
 from apps.readiness.notifications.recipients import Audience, Recipient
 from apps.readiness.results import CheckName, Fix, ReadinessState
 

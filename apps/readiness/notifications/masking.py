@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.readiness.notifications.models import Problem
+from apps.readiness.models import Problem
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 
 # While a cause with this code lasts, these checks skip some or all of their work.

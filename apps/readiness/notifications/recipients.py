@@ -17,7 +17,7 @@ from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.providers.runners import get_runners_in_use
 from apps.readiness.checks.connection_problems import get_runner_cause
-from apps.readiness.notifications.models import Problem
+from apps.readiness.models import Problem
 from apps.readiness.results import CheckName
 
 Recipient = Person | Connection

@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 
 from apps.deployments.events import ENVIRONMENT_ARCHIVED, SERVICE_ARCHIVED
 from apps.readiness import rechecks
+from apps.readiness.models import Problem
 from apps.readiness.notifications.masking import FailingResult, is_masked_by
-from apps.readiness.notifications.models import Problem
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import StoredCheck
 from apps.timeline.consumers import event_handler

@@ -9,7 +9,7 @@ from apps.deployments.models import Deployment
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.readiness import checking
-from apps.readiness.notifications.models import Problem
+from apps.readiness.models import Problem
 from apps.timeline.audit_log import SYSTEM
 from tests.readiness import breakages
 from tests.readiness.support.notifications import advance

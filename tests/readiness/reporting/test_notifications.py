@@ -18,9 +18,8 @@ from apps.providers.runners.lifecycle import create_runner
 from apps.readiness import events
 from apps.readiness.checks.connection_problems import get_runner_cause
 from apps.readiness.checks.schema import get_incompatibility_cause
-from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.models import EnvironmentReadiness, NotifiedCause, Problem
 from apps.readiness.notifications import dispatch
-from apps.readiness.notifications.models import NotifiedCause, Problem
 from apps.readiness.results import CheckName, ReadinessState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events

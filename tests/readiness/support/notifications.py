@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from django.db.models import F
 
-from apps.readiness.notifications.models import NotifiedCause, Problem
+from apps.readiness.models import NotifiedCause, Problem
 
 
 def advance(minutes):

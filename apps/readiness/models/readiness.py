@@ -5,7 +5,6 @@ from __future__ import annotations
 from django.db import models
 from django.db.models import Q
 
-from apps.readiness.notifications.models import NotifiedCause, Problem  # noqa: F401 (registers the models)
 from apps.readiness.results import ReadinessState
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
