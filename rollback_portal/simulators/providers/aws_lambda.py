@@ -12,6 +12,7 @@ from rollback_portal.simulators.server.world import ErrorDetails, State, World
 from rollback_portal.simulators.shared import aws
 from rollback_portal.simulators.shared.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
 from rollback_portal.simulators.shared.hosts import HostSimulator, deploy_fix
+from rollback_portal.simulators.shared.pagination import Page
 from rollback_portal.simulators.shared.timestamps import format_iso_millis
 
 SLUG, ALIAS = "aws_lambda", "live"
@@ -54,9 +55,9 @@ def list_versions(world: World, request: Request, function: str) -> Response:
     published = [_render_version(release) for release in reversed(app.releases) if release["available"]]
     versions = [_render_version(app.releases[0], "$LATEST"), *published]
     start = request.int_query_param("Marker", 0)
-    end = start + min(request.int_query_param("MaxItems", 50), app.settings["page_size"])
-    next_page = {"NextMarker": str(end)} if end < len(versions) else {}
-    return json_response(200, {"Versions": versions[start:end], **next_page})
+    page = Page(versions, start, min(request.int_query_param("MaxItems", 50), app.settings["page_size"]))
+    next_page = {"NextMarker": str(page.next_offset)} if page.has_next else {}
+    return json_response(200, {"Versions": page.items, **next_page})
 
 
 @ROUTES.add("GET", f"{FUNCTION_PATH}/configuration")

@@ -22,6 +22,7 @@ from rollback_portal.simulators.server.world import (
 )
 from rollback_portal.simulators.shared import aws
 from rollback_portal.simulators.shared.organisations import ORGANISATIONS, Organisation
+from rollback_portal.simulators.shared.pagination import Page
 from rollback_portal.simulators.shared.site_metrics import MINUTE, MinuteStats, build_error_rate_alert, iter_minutes
 
 SLUG = "cloudwatch"
@@ -103,15 +104,14 @@ def _paginate_alarms(alarms: list[State], body: State, page_size: int) -> State:
     """Return one page of the alarms of the requested types, which default to metric alarms."""
     requested_types = body.get("AlarmTypes", ["MetricAlarm"])
     matches = [alarm for alarm in alarms if TYPE_BY_ALARM[alarm["AlarmName"]] in requested_types]
-    start = int(body.get("NextToken", 0))
-    end = start + page_size
-    page: State = {"MetricAlarms": [], "CompositeAlarms": [], "LogAlarms": []}
-    for alarm in matches[start:end]:
+    page = Page(matches, int(body.get("NextToken", 0)), page_size)
+    result: State = {"MetricAlarms": [], "CompositeAlarms": [], "LogAlarms": []}
+    for alarm in page.items:
         alarm_type = TYPE_BY_ALARM[alarm["AlarmName"]]
-        page[f"{alarm_type}s"].append(alarm)
-    if end < len(matches):
-        page["NextToken"] = str(end)
-    return page
+        result[f"{alarm_type}s"].append(alarm)
+    if page.has_next:
+        result["NextToken"] = str(page.next_offset)
+    return result
 
 
 def _list_alarms(world: World, names: Sequence[str] | None) -> list[State]:

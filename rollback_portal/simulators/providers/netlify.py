@@ -8,6 +8,7 @@ Control actions, besides the shared ones:
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, json_response
@@ -21,6 +22,7 @@ from rollback_portal.simulators.shared.hosts import (
     deploy_fix,
     deploy_fix_unless_held,
 )
+from rollback_portal.simulators.shared.pagination import get_numbered_page
 from rollback_portal.simulators.shared.timestamps import format_iso_millis
 
 SLUG = "netlify"
@@ -140,10 +142,9 @@ def _get_release(app: HostedApp, deploy_id: str) -> Record:
     raise HttpError(error_response(ErrorDetails(404, "Not Found")))
 
 
-def _paginate(request: Request, records: list[Record]) -> list[Record]:
+def _paginate(request: Request, records: list[Record]) -> Sequence[Record]:
     size = request.int_query_param("per_page", 100)
-    page = request.int_query_param("page", 1)
-    return records[(page - 1) * size : page * size]
+    return get_numbered_page(records, request.int_query_param("page", 1), size).items
 
 
 def _render_site(app: HostedApp, request: Request) -> Record:

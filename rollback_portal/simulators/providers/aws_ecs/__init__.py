@@ -17,6 +17,7 @@ from rollback_portal.simulators.shared import aws
 from rollback_portal.simulators.shared.hosted_app import APP_NAME, HostedApp, Record, RolloutStatus
 from rollback_portal.simulators.shared.hosts import HostSimulator, deploy_fix, redeploy_serving_release
 from rollback_portal.simulators.shared.organisations import DAY
+from rollback_portal.simulators.shared.pagination import Page
 
 from . import strategies
 
@@ -206,12 +207,9 @@ def _list_service_deployments(app: EcsApp, body: Record) -> Record:
     rollouts = [rollout for rollout in app.state["rollouts"] if rollout["started"] > cutoff]
     if app.state["lists_newest_first"]:
         rollouts.reverse()
-    start = int(body.get("nextToken", 0))
-    end = start + body.get("maxResults", 20)
-    page: Record = {"serviceDeployments": [app.render_service_deployment(rollout) for rollout in rollouts[start:end]]}
-    if end < len(rollouts):
-        page["nextToken"] = str(end)
-    return page
+    page = Page(rollouts, int(body.get("nextToken", 0)), body.get("maxResults", 20))
+    next_page = {"nextToken": str(page.next_offset)} if page.has_next else {}
+    return {"serviceDeployments": [app.render_service_deployment(rollout) for rollout in page.items], **next_page}
 
 
 def _describe_service_deployments(app: EcsApp, body: Record) -> Record:

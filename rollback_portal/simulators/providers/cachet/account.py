@@ -7,6 +7,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, json_response
 from rollback_portal.simulators.server.world import ErrorDetails, World
 from rollback_portal.simulators.shared.organisations import ORGANISATIONS
+from rollback_portal.simulators.shared.pagination import get_requested_page
 
 INCIDENT_LABELS = {0: "Unknown", 1: "Investigating", 2: "Identified", 3: "Watching", 4: "Fixed"}
 COMPONENT_LABELS = {1: "Operational", 2: "Performance issues", 3: "Partial outage", 4: "Major outage", 5: "Unknown",
@@ -48,18 +49,15 @@ def require_ability(world: World, request: Request, ability: str) -> dict[str, A
 
 def paginated_response(request: Request, resources: Sequence[dict[str, object]]) -> Response:
     """Return one page in the format of Laravel's simple paginator: a next link but no total."""
-    page_size = max(1, min(request.int_query_param("per_page", 15), 100))
-    page_number = max(request.int_query_param("page", 1), 1)
-    offset = (page_number - 1) * page_size
-    has_next = len(resources) > offset + page_size
+    page = get_requested_page(request, resources, default_size=15)
     links = {
         "first": f"{request.base_url}?page=1",
         "last": None,
-        "prev": f"{request.base_url}?page={page_number - 1}" if page_number > 1 else None,
-        "next": f"{request.base_url}?page={page_number + 1}" if has_next else None,
+        "prev": f"{request.base_url}?page={page.number - 1}" if page.number > 1 else None,
+        "next": f"{request.base_url}?page={page.number + 1}" if page.has_next else None,
     }
-    meta = {"current_page": page_number, "from": offset + 1, "path": request.base_url, "per_page": page_size}
-    return json_response(200, {"data": resources[offset : offset + page_size], "links": links, "meta": meta})
+    meta = {"current_page": page.number, "from": page.offset + 1, "path": request.base_url, "per_page": page.size}
+    return json_response(200, {"data": page.items, "links": links, "meta": meta})
 
 
 def serialize_timestamp(timestamp: float) -> dict[str, str]:

@@ -19,6 +19,7 @@ from rollback_portal.simulators.shared.hosts import (
     deploy_fix_unless_held,
     redeploy_newest_release,
 )
+from rollback_portal.simulators.shared.pagination import Page
 
 from . import auth, resources
 from .resources import LATEST, LOCATION, REGION, REVISION, SERVICE
@@ -60,14 +61,10 @@ def get_service(world: World, request: Request) -> Response:
 def list_revisions(world: World, request: Request) -> Response:
     app = HostedApp(world, SLUG)
     releases = resources.list_releases(app)
-    start = request.int_query_param("pageToken", 0)
-    end = start + request.int_query_param("pageSize", 100)
-    page: dict[str, object] = {
-        "revisions": [resources.render_revision(app, release) for release in releases[start:end]]
-    }
-    if end < len(releases):
-        page["nextPageToken"] = str(end)
-    return json_response(200, page)
+    page = Page(releases, request.int_query_param("pageToken", 0), request.int_query_param("pageSize", 100))
+    revisions = [resources.render_revision(app, release) for release in page.items]
+    next_page = {"nextPageToken": str(page.next_offset)} if page.has_next else {}
+    return json_response(200, {"revisions": revisions, **next_page})
 
 
 @routes.add("GET", f"/v2/{SERVICE}/revisions/{{name}}")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from rollback_portal.simulators.server.messages import MalformedRequestError, Request, Response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 from rollback_portal.simulators.shared.hosted_app import APP_NAME, HostedApp, Record
+from rollback_portal.simulators.shared.pagination import get_numbered_page
 from rollback_portal.simulators.shared.timestamps import format_iso_millis
 
 from .api import ACCOUNT_PATH, get_app, get_reference, get_release, result_response
@@ -70,12 +73,12 @@ def roll_back(world: World, request: Request, name: str, deployment_id: str) -> 
     return result_response(_render_deployment(app, release, request))
 
 
-def _paginate(request: Request, records: list[Record], max_size: int) -> list[Record]:
+def _paginate(request: Request, records: list[Record], max_size: int) -> Sequence[Record]:
     size = request.int_query_param("per_page", max_size)
-    page = request.int_query_param("page", 1)
+    number = request.int_query_param("page", 1)
     if size > max_size:
         raise MalformedRequestError("Invalid list options provided.")
-    return records[(page - 1) * size : page * size]
+    return get_numbered_page(records, number, size).items
 
 
 def _render_project(app: HostedApp, request: Request) -> Record:

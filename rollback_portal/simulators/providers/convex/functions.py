@@ -6,6 +6,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from .account import get_deploy_key, require_deployment
 from .seed import Deployment
@@ -187,9 +188,8 @@ def _get_table_data(deployment: Deployment, args: dict[str, Any]) -> dict[str, o
     oldest_first = deployment["tables"].get(args.get("table", ""), [])
     rows = oldest_first if args.get("order") == "asc" else oldest_first[::-1]
     pagination = args.get("paginationOpts") or {}
-    start = int(pagination.get("cursor") or 0)
-    end = start + int(pagination.get("numItems", 100))
-    return {"page": rows[start:end], "isDone": end >= len(rows), "continueCursor": str(end)}
+    page = Page(rows, int(pagination.get("cursor") or 0), int(pagination.get("numItems", 100)))
+    return {"page": page.items, "isDone": not page.has_next, "continueCursor": str(page.next_offset)}
 
 
 def _list_tables(deployment: Deployment, args: dict[str, object]) -> dict[str, object]:

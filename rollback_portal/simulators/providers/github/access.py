@@ -9,6 +9,7 @@ from typing import Any
 from rollback_portal.simulators.server import messages
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_requested_page
 
 Repository = dict[str, Any]
 HOUR_SECONDS = 3600
@@ -112,23 +113,20 @@ def get_app_id(world: World, request: Request) -> int | None:
 
 def paginated_response(request: Request, entries: Sequence[object], key: str = "") -> Response:
     """Return one page of a list, with the other pages' URLs in the `Link` header. With `key`, wrap it in an object."""
-    page_size = max(1, min(request.int_query_param("per_page", 30), 100))
-    page = max(1, request.int_query_param("page", 1))
-    last_page = math.ceil(len(entries) / page_size)
-    page_entries = entries[(page - 1) * page_size : page * page_size]
-    body = {"total_count": len(entries), key: page_entries} if key else page_entries
+    page = get_requested_page(request, entries, default_size=30)
+    body = {"total_count": len(entries), key: page.items} if key else page.items
 
     links: dict[str, int] = {}
-    if page > 1:
-        links.update(prev=page - 1, first=1)
-    if page < last_page:
-        links.update(next=page + 1, last=last_page)
+    if page.number > 1:
+        links.update(prev=page.number - 1, first=1)
+    if page.has_next:
+        links.update(next=page.number + 1, last=math.ceil(len(entries) / page.size))
     if not links:
         return json_response(200, body)
     other_params = "".join(
         f"&{name}={values[0]}" for name, values in request.query.items() if name not in ("page", "per_page")
     )
-    url = f"{request.base_url}{request.path}?per_page={page_size}{other_params}"
+    url = f"{request.base_url}{request.path}?per_page={page.size}{other_params}"
     link_header = ", ".join(f'<{url}&page={page_number}>; rel="{rel}"' for rel, page_number in links.items())
     return json_response(200, body, link=link_header)
 

@@ -4,6 +4,7 @@ from rollback_portal.simulators.server.messages import Request, Response, json_r
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 from rollback_portal.simulators.shared import git
+from rollback_portal.simulators.shared.pagination import get_numbered_page
 
 from . import history, pulls, workflow_runs
 from .access import GitHubApiError, format_timestamp, paginated_response, require_repository
@@ -193,9 +194,9 @@ def compare_commits(world: World, request: Request, owner: str, repo: str, baseh
 
     # Without paging parameters, GitHub lists the newest commits instead of the first page.
     page_size = request.int_query_param("per_page", DEFAULT_COMPARE_PAGE_SIZE)
-    page = request.int_query_param("page", 1)
+    page = get_numbered_page(ahead, request.int_query_param("page", 1), page_size)
     is_paged = "page" in request.query or "per_page" in request.query
-    page_shas = ahead[(page - 1) * page_size : page * page_size] if is_paged else ahead[-page_size:]
+    page_shas = page.items if is_paged else ahead[-page_size:]
 
     repo_url = get_repo_url(request.base_url, repository)
     html_url = f"{to_html_url(repo_url)}/compare/{basehead}"

@@ -7,6 +7,7 @@ from typing import Any, NotRequired, TypedDict
 from rollback_portal.simulators.server import messages
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_requested_page
 
 Project = dict[str, Any]
 ROLE_LEVELS = {"reporter": 20, "developer": 30, "maintainer": 40}
@@ -93,13 +94,9 @@ def _find_project(world: World, id_or_path: str) -> Project | None:
 
 def paginated_response(request: Request, items: Sequence[object]) -> Response:
     """Return one page of `items`, with the next page number in a header."""
-    page_size = max(1, min(request.int_query_param("per_page", 20), 100))
-    page = max(1, request.int_query_param("page", 1))
-    start = (page - 1) * page_size
-    end = start + page_size
-    next_page = str(page + 1) if end < len(items) else ""
-    headers = {"x_page": str(page), "x_per_page": str(page_size), "x_next_page": next_page}
-    return json_response(200, items[start:end], **headers)
+    page = get_requested_page(request, items, default_size=20)
+    next_page = str(page.number + 1) if page.has_next else ""
+    return json_response(200, page.items, x_page=str(page.number), x_per_page=str(page.size), x_next_page=next_page)
 
 
 def format_timestamp(epoch: float | None) -> str | None:

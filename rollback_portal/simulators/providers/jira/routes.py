@@ -6,6 +6,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, empty_response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from . import serializers
 from .access import JiraApiError, get_token_owner, is_cloud_request, require_issue, require_project
@@ -280,9 +281,9 @@ def _build_transitions(world: World, issue: dict[str, Any]) -> list[dict[str, An
 
 
 def _paginated_response(request: Request, items: Sequence[object], list_key: str) -> Response:
-    offset = request.int_query_param("startAt", 0)
-    page_size = min(request.int_query_param("maxResults", 50), 100)
+    page = Page(items, request.int_query_param("startAt", 0), min(request.int_query_param("maxResults", 50), 100))
     if not is_cloud_request(request) and list_key != "comments":
         list_key = "values"  # Data Center uses this key for every list except comments
-    page = items[offset : offset + page_size]
-    return json_response(200, {"startAt": offset, "maxResults": page_size, "total": len(items), list_key: page})
+    return json_response(
+        200, {"startAt": page.offset, "maxResults": page.size, "total": len(items), list_key: page.items}
+    )

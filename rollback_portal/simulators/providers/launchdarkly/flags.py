@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from . import serializers
 from .account import build_api_error, get_account_slug, require_account, require_flag
@@ -25,13 +26,13 @@ def list_flags(world: World, request: Request, project: str) -> Response:
     matches = [flag for flag in flags.values() if tags.issubset(flag["tags"])]
 
     limit = request.int_query_param("limit", 20)
-    offset = request.int_query_param("offset", 0)
+    page = Page(matches, request.int_query_param("offset", 0), limit)
     links = {"self": serializers.build_link(request.path)}
-    if offset + limit < len(matches):
-        links["next"] = serializers.build_link(_build_page_url(request, offset + limit))
-    if offset:
-        links["prev"] = serializers.build_link(_build_page_url(request, max(0, offset - limit)))
-    items = [serializers.serialize_flag(record, environments) for record in matches[offset : offset + limit]]
+    if page.has_next:
+        links["next"] = serializers.build_link(_build_page_url(request, page.next_offset))
+    if page.offset:
+        links["prev"] = serializers.build_link(_build_page_url(request, page.previous_offset))
+    items = [serializers.serialize_flag(record, environments) for record in page.items]
     return json_response(200, {"items": items, "totalCount": len(matches), "_links": links})
 
 

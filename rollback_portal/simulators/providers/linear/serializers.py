@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_page_after
 from rollback_portal.simulators.shared.timestamps import format_iso_millis
 
 from .access import Workspace, build_field_error
@@ -191,15 +192,14 @@ def build_not_found_error(entity_type: str) -> Exception:
 
 def paginate(nodes: list[JsonObject], args: Arguments) -> JsonObject:
     """Return one page as a Relay connection, using `first` and `after`."""
-    ids = [node["id"] for node in nodes]
-    offset = ids.index(args["after"]) + 1 if args.get("after") in ids else 0
-    page_size = int(args.get("first") or DEFAULT_PAGE_SIZE)
-    page = nodes[offset : offset + page_size]
-    has_next = offset + page_size < len(nodes)
-    cursors = {"startCursor": page[0]["id"] if page else None, "endCursor": page[-1]["id"] if page else None}
-    page_info = {"hasNextPage": has_next, "hasPreviousPage": offset > 0, **cursors}
-    edges = [{"node": node, "cursor": node["id"]} for node in page]
-    return {"nodes": page, "edges": edges, "pageInfo": page_info}
+    page = get_page_after(nodes, args.get("after"), int(args.get("first") or DEFAULT_PAGE_SIZE))
+    edges = [{"node": node, "cursor": node["id"]} for node in page.items]
+    cursors = {
+        "startCursor": edges[0]["cursor"] if edges else None,
+        "endCursor": edges[-1]["cursor"] if edges else None,
+    }
+    page_info = {"hasNextPage": page.has_next, "hasPreviousPage": page.offset > 0, **cursors}
+    return {"nodes": page.items, "edges": edges, "pageInfo": page_info}
 
 
 def matches_filter(value: object, filter_spec: Mapping[str, Any]) -> bool:

@@ -5,6 +5,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_numbered_page
 
 from .access import build_api_error, require_environment
 
@@ -18,10 +19,10 @@ def list_assets(world: World, request: Request) -> Response:
     environment = require_environment(world, request)
     assets = sorted(environment["assets"].values(), key=lambda asset: asset["at"], reverse=True)
     limit = request.int_query_param("limit", 25)
-    page = request.int_query_param("cursor", request.int_query_param("page", 1))
-    offset = (page - 1) * limit
-    next_cursor = str(page + 1) if len(assets) > offset + limit else None
-    data = [serialize_asset(world, asset) for asset in assets[offset : offset + limit]]
+    number = request.int_query_param("cursor", request.int_query_param("page", 1))
+    page = get_numbered_page(assets, number, limit)
+    next_cursor = str(number + 1) if page.has_next else None
+    data = [serialize_asset(world, asset) for asset in page.items]
     return json_response(200, {"data": data, "next_cursor": next_cursor})
 
 

@@ -3,6 +3,7 @@
 from rollback_portal.simulators.server.messages import Request, Response, empty_response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from . import serializers
 from .account import (
@@ -39,13 +40,11 @@ def list_branches(world: World, request: Request, project: str) -> Response:
 
     max_page_size = world.settings("neon")["page"]
     limit = min(request.int_query_param("limit", 10_000), max_page_size)
-    offset = request.int_query_param("cursor", 0)
+    page = Page(branches, request.int_query_param("cursor", 0), limit)
     pagination = {"sort_by": sort_field, "sort_order": sort_order}
-    if offset + limit < len(branches):
-        pagination["next"] = str(offset + limit)
-    return json_response(
-        200, {"branches": branches[offset : offset + limit], "annotations": {}, "pagination": pagination}
-    )
+    if page.has_next:
+        pagination["next"] = str(page.next_offset)
+    return json_response(200, {"branches": page.items, "annotations": {}, "pagination": pagination})
 
 
 @ROUTES.add("GET", f"{BRANCHES_PATH}/count")

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import State, World
+from rollback_portal.simulators.shared.pagination import Page
 
 from .account import Project, api_error, get_project_or_404
 from .timing import format_timestamp
@@ -36,14 +37,12 @@ def list_operations(world: World, request: Request, project: str) -> Response:
 
     max_page_size = world.settings("neon")["page"]
     limit = min(requested_limit, max_page_size)
-    offset = request.int_query_param("cursor", 0)
-    page = [
-        serialize_operation(project_record, operation, world.now_ms())
-        for operation in operations[offset : offset + limit]
-    ]
-    body: dict[str, object] = {"operations": page}
-    if offset + limit < len(operations):
-        body["pagination"] = {"cursor": str(offset + limit)}
+    page = Page(operations, request.int_query_param("cursor", 0), limit)
+    body: dict[str, object] = {
+        "operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in page.items]
+    }
+    if page.has_next:
+        body["pagination"] = {"cursor": str(page.next_offset)}
     return json_response(200, body)
 
 

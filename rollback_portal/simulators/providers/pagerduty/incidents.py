@@ -5,6 +5,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from .account import PagerDutyApiError, get_account, get_acting_user, get_incident_or_404
 from .factories import add_incident, change_status, derive_id, serialize_incident
@@ -25,10 +26,12 @@ def list_incidents(world: World, request: Request) -> Response:
         record for record in get_account(world, request)["incidents"].values() if _matches_filters(record, request)
     ]
     matches.sort(key=lambda record: record["incident_number"], reverse=True)
-    page = [_serialize_for_request(world, request, record) for record in matches[offset : offset + limit]]
+    page = Page(matches, offset, limit)
+    incidents = [_serialize_for_request(world, request, record) for record in page.items]
     total = len(matches) if request.query_param("total") == "true" else None
-    has_more = offset + limit < len(matches)
-    return json_response(200, {"incidents": page, "limit": limit, "offset": offset, "more": has_more, "total": total})
+    return json_response(
+        200, {"incidents": incidents, "limit": limit, "offset": offset, "more": page.has_next, "total": total}
+    )
 
 
 @ROUTES.add("GET", "/incidents/{name}")

@@ -6,6 +6,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 ROUTES = Routes()
 PUBLIC_PATH_PREFIXES = ("/flags", "/decide", "/batch", "/capture", "/i/v0/", "/e/")
@@ -41,12 +42,11 @@ def require_project_access(world: World, request: Request, project_id: str, scop
 def paginated_response(request: Request, items: Sequence[object], max_page_size: int) -> Response:
     """Return one page of `items` with next and previous URLs."""
     page_size = min(request.int_query_param("limit", 100), max_page_size)
-    offset = request.int_query_param("offset", 0)
+    page = Page(items, request.int_query_param("offset", 0), page_size)
     url_prefix = f"{request.base_url}{request.original_path}?limit={page_size}&offset="
-    next_url = f"{url_prefix}{offset + page_size}" if len(items) > offset + page_size else None
-    previous_url = f"{url_prefix}{max(0, offset - page_size)}" if offset else None
-    page = items[offset : offset + page_size]
-    return json_response(200, {"count": len(items), "next": next_url, "previous": previous_url, "results": page})
+    next_url = f"{url_prefix}{page.next_offset}" if page.has_next else None
+    previous_url = f"{url_prefix}{page.previous_offset}" if page.offset else None
+    return json_response(200, {"count": len(items), "next": next_url, "previous": previous_url, "results": page.items})
 
 
 @ROUTES.add("GET", "/api/personal_api_keys/@current/", "/api/personal_api_keys/@current")

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_page_after
 
 from .account import api_error, get_team_slug
 
@@ -70,15 +71,9 @@ def list_emails(world: World, request: Request) -> Response:
     newest_first = reversed(world.state("resend")["mails"].values())
     team_emails = [email for email in newest_first if email["team"] == slug]
 
-    after_id = request.query_param("after")
-    limit = request.int_query_param("limit", 20)
-    ids = [email["id"] for email in team_emails]
-    offset = ids.index(after_id) + 1 if after_id in ids else 0
-    page = team_emails[offset : offset + limit]
-    has_more = len(team_emails) > offset + limit
-    return json_response(
-        200, {"object": "list", "has_more": has_more, "data": [_serialize_email(world, email) for email in page]}
-    )
+    page = get_page_after(team_emails, request.query_param("after"), request.int_query_param("limit", 20))
+    emails = [_serialize_email(world, email) for email in page.items]
+    return json_response(200, {"object": "list", "has_more": page.has_next, "data": emails})
 
 
 @ROUTES.add("POST", "/emails/{key}/cancel")

@@ -6,6 +6,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, empty_response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from .account import RELEASE_SCOPES, get_project_slug, require_organisation, require_scope, serialize_project
 from .seed import build_deploy, build_release
@@ -148,12 +149,10 @@ def paginated_response(world: World, request: Request, items: Sequence[object]) 
     max_page_size = world.settings("sentry")["page"]
     page_size = min(request.int_query_param("per_page", 100), max_page_size)
     cursor = request.query_param("cursor") or "0:0:0"  # value:offset:is_previous
-    offset = int(cursor.split(":")[1])
-    previous_offset = max(0, offset - page_size)
-    next_offset = offset + page_size
-    previous_link = _format_link(request, "previous", f"0:{previous_offset}:1", has_results=offset > 0)
-    next_link = _format_link(request, "next", f"0:{next_offset}:0", has_results=next_offset < len(items))
-    return json_response(200, items[offset:next_offset], link=f"{previous_link}, {next_link}")
+    page = Page(items, int(cursor.split(":")[1]), page_size)
+    previous_link = _format_link(request, "previous", f"0:{page.previous_offset}:1", has_results=page.offset > 0)
+    next_link = _format_link(request, "next", f"0:{page.next_offset}:0", has_results=page.has_next)
+    return json_response(200, page.items, link=f"{previous_link}, {next_link}")
 
 
 def _format_link(request: Request, relation: str, cursor: str, *, has_results: bool) -> str:

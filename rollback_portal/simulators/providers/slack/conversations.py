@@ -1,10 +1,12 @@
 """The `conversations.*` methods: list, read, join, create and archive channels."""
 
 import re
+from collections.abc import Sequence
 from typing import Any
 
 from rollback_portal.simulators.server.messages import Request
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 
 from .messages import serialize_message
 from .records import Channel, Workspace
@@ -44,11 +46,12 @@ def list_channels(world: World, request: Request, workspace: Workspace, fields: 
             channels.append(channel)
 
     limit = get_int_argument(fields, "limit", 100)
-    offset = get_int_argument(fields, "cursor", 0)
-    end = offset + limit
-    page = [serialize_channel(channel) for channel in channels[offset:end]]
-    next_cursor = str(end) if end < len(channels) else ""
-    return {"channels": page, "response_metadata": {"next_cursor": next_cursor}}
+    page = Page(channels, get_int_argument(fields, "cursor", 0), limit)
+    next_cursor = str(page.next_offset) if page.has_next else ""
+    return {
+        "channels": [serialize_channel(channel) for channel in page.items],
+        "response_metadata": {"next_cursor": next_cursor},
+    }
 
 
 @register_method("conversations.info")
@@ -88,15 +91,10 @@ def get_replies(world: World, request: Request, workspace: Workspace, fields: Fi
         raise api_error("thread_not_found")
 
     limit = min(get_int_argument(fields, "limit", 1000), 1000)
-    offset = get_int_argument(fields, "cursor", 0)
-    end = offset + limit
-    has_more = end < len(thread)
-    payload: dict[str, object] = {
-        "messages": _serialize_page(channel, thread[offset:end], fields),
-        "has_more": has_more,
-    }
-    if has_more:
-        payload["response_metadata"] = {"next_cursor": str(end)}
+    page = Page(thread, get_int_argument(fields, "cursor", 0), limit)
+    payload: dict[str, object] = {"messages": _serialize_page(channel, page.items, fields), "has_more": page.has_next}
+    if page.has_next:
+        payload["response_metadata"] = {"next_cursor": str(page.next_offset)}
     return payload
 
 
@@ -210,7 +208,7 @@ def serialize_channel(channel: Channel) -> dict[str, object]:
     }
 
 
-def _serialize_page(channel: Channel, messages: list[dict[str, Any]], fields: Fields) -> list[dict[str, object]]:
+def _serialize_page(channel: Channel, messages: Sequence[dict[str, Any]], fields: Fields) -> list[dict[str, object]]:
     include_metadata = get_bool_argument(fields, "include_all_metadata")
     return [
         _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
@@ -249,13 +247,12 @@ def _paginate_history(channel: Channel, messages: list[dict[str, Any]], fields: 
 
     matches = [message for message in reversed(messages) if is_in_range(message["ts"])]
     limit = min(get_int_argument(fields, "limit", 100), MAX_HISTORY_PAGE_SIZE)
-    page = matches[:limit]
-    has_more = len(matches) > limit
+    page = Page(matches, 0, limit)
     payload: dict[str, object] = {
-        "messages": _serialize_page(channel, page, fields),
-        "has_more": has_more,
+        "messages": _serialize_page(channel, page.items, fields),
+        "has_more": page.has_next,
         "pin_count": 0,
     }
-    if has_more:
-        payload["response_metadata"] = {"next_cursor": page[-1]["ts"]}
+    if page.has_next:
+        payload["response_metadata"] = {"next_cursor": page.items[-1]["ts"]}
     return payload

@@ -3,6 +3,7 @@
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_numbered_page
 
 from .account import api_error, get_authenticated_page, parse_body_object, require_page
 
@@ -36,8 +37,7 @@ def list_components(world: World, request: Request, page: str) -> Response:
     page_components = list(require_page(world, request, page)["components"].values())
     page_size = min(request.int_query_param("per_page", 100), 100)
     page_number = max(request.int_query_param("page", 1), 1)
-    offset = (page_number - 1) * page_size
-    return json_response(200, page_components[offset : offset + page_size])
+    return json_response(200, get_numbered_page(page_components, page_number, page_size).items)
 
 
 @ROUTES.add("GET", "/pages/{page}/components/{key}")

@@ -5,6 +5,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import get_requested_page
 from rollback_portal.simulators.shared.timestamps import format_iso_millis
 
 from .account import api_error, parse_body_object, require_page
@@ -203,12 +204,8 @@ def _paginate(
     request: Request, status_page: dict[str, Any], incidents: list[dict[str, Any]], size_param: str
 ) -> Response:
     """Return the requested page of up to 100 incidents. `size_param` names the page size query parameter."""
-    requested_size = request.int_query_param(size_param, 100)
-    page_size = max(1, min(requested_size, 100))
-    page_number = max(request.int_query_param("page", 1), 1)
-    offset = (page_number - 1) * page_size
-    page_incidents = incidents[offset : offset + page_size]
-    return json_response(200, [_serialize_incident(status_page, incident) for incident in page_incidents])
+    page = get_requested_page(request, incidents, default_size=100, size_param=size_param)
+    return json_response(200, [_serialize_incident(status_page, incident) for incident in page.items])
 
 
 def _get_search_text(incident: dict[str, Any]) -> str:

@@ -5,6 +5,7 @@ from typing import Any
 from rollback_portal.simulators.server.messages import Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
+from rollback_portal.simulators.shared.pagination import Page
 from rollback_portal.simulators.shared.vercel_records import Project
 
 from . import webhooks
@@ -27,12 +28,10 @@ def list_variables(world: World, request: Request, project: str) -> Response:
         matches = [variable for variable in matches if variable.get("gitBranch") in (None, branch)]
 
     offset = request.int_query_param("until", 0)  # the simulator's cursor is an offset
-    page_size = int(world.settings("vercel")["env_page"])
-    end = offset + page_size
-    page = matches[offset:end]
-    next_offset = end if end < len(matches) else None
+    page = Page(matches, offset, int(world.settings("vercel")["env_page"]))
+    next_offset = page.next_offset if page.has_next else None
     decrypt = request.query_param("decrypt") == "true"
-    envs = [_serialize_variable(variable, decrypt=decrypt) for variable in page]
+    envs = [_serialize_variable(variable, decrypt=decrypt) for variable in page.items]
     return json_response(200, {"envs": envs, "pagination": {"count": len(envs), "next": next_offset, "prev": None}})
 
 
