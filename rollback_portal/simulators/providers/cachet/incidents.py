@@ -17,8 +17,7 @@ from .account import (
     serialize_timestamp,
     validation_error,
 )
-from .components import serialize_component as described_component
-from .components import validate_component_status
+from .components import serialize_component, validate_component_status
 
 ROUTES = Routes()
 
@@ -92,7 +91,7 @@ def get_incident(world: World, request: Request, key: str) -> Response:
     body: dict[str, object] = {"data": _serialize_incident(incident, request)}
     if "components" in request.query_param("include"):
         body["included"] = [
-            described_component(page["components"][component_id]) for component_id in incident["components"]
+            serialize_component(page["components"][component_id]) for component_id in incident["components"]
         ]
     return json_response(200, body)
 

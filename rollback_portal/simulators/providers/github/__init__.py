@@ -32,8 +32,7 @@ from rollback_portal.simulators.server.world import ErrorDetails, Simulator, Wor
 from rollback_portal.simulators.shared.graphql import get_operation_type
 
 from . import actions, apps, branches, commits, deployments, graph, issues, pulls, queue, refs, repositories, rules
-from .access import add_standard_headers, error_response
-from .access import authenticate_token as authenticate_by_token
+from .access import add_standard_headers, authenticate_token, error_response
 from .control_actions import CONTROL_ACTIONS
 from .seed import build_initial_state, describe_connection
 
@@ -56,7 +55,7 @@ def build_error_response(error: ErrorDetails) -> Response:
 
 def authenticate(world: World, request: Request) -> Response | None:
     """Authenticate the app by JWT and other callers by token, then redirect renamed repositories."""
-    authenticator = apps.authenticate_app if apps.is_app_request(request) else authenticate_by_token
+    authenticator = apps.authenticate_app if apps.is_app_request(request) else authenticate_token
     rejection = authenticator(world, request)
     return rejection or repositories.redirect_if_renamed(world, request)
 

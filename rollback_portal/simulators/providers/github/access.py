@@ -30,6 +30,14 @@ def error_response(status: int, message: str, errors: Sequence[object] | None = 
     return json_response(status, {**body, "errors": errors} if errors else body, **headers)
 
 
+def get_record_or_404(records: Sequence[dict[str, Any]], number: str, key: str = "id") -> dict[str, Any]:
+    """Return the record whose `key` matches a number from the URL."""
+    for record in records:
+        if str(record[key]) == number:
+            return record
+    raise GitHubApiError(404, "Not Found")
+
+
 def get_token(request: Request) -> str:
     """Return the token from the Authorization header, whatever its scheme."""
     _, _, token = request.headers.get("authorization", "").partition(" ")

@@ -8,7 +8,14 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 
 from . import workflow_runs
-from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .access import (
+    GitHubApiError,
+    Repository,
+    format_timestamp,
+    get_record_or_404,
+    paginated_response,
+    require_repository,
+)
 from .history import peel_tag
 from .serializers import get_repo_url
 
@@ -126,7 +133,7 @@ def _matches_run_filters(request: Request, payload: Mapping[str, object], branch
 @ROUTES.add("GET", f"{ACTIONS_PATH}/runs/{{number}}")
 def get_run(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = require_repository(world, request, owner, repo)
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     workflow_runs.apply_completed_runs(world, repository)
     return json_response(
         200, workflow_runs.serialize_run(world, repository, workflow_run, get_repo_url(request.base_url, repository))
@@ -137,7 +144,7 @@ def get_run(world: World, request: Request, owner: str, repo: str, number: str) 
 def list_jobs(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Return the run's single job."""
     repository = require_repository(world, request, owner, repo)
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     base_url = get_repo_url(request.base_url, repository)
     run_payload = workflow_runs.serialize_run(world, repository, workflow_run, base_url)
     return paginated_response(request, [_serialize_job(run_payload, base_url)], "jobs")
@@ -147,7 +154,7 @@ def list_jobs(world: World, request: Request, owner: str, repo: str, number: str
 def cancel_run(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Cancel a run that has not completed."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     if workflow_runs.get_run_status(workflow_run, world.now()) == "completed":
         raise GitHubApiError(409, "Cannot cancel a workflow run that is completed.")
     workflow_run.update(ends=world.now(), will="cancelled", waits=False)  # "will" is the run's conclusion
@@ -159,7 +166,7 @@ def cancel_run(world: World, request: Request, owner: str, repo: str, number: st
 def rerun(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Start a new attempt of the run."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     settings = world.settings("github")
     workflow_run.update(
         created=world.now(),
@@ -176,7 +183,7 @@ def rerun(world: World, request: Request, owner: str, repo: str, number: str) ->
 def list_pending_deployments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Return the environment approval that a run is waiting for."""
     repository = require_repository(world, request, owner, repo)
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     if not workflow_run["waits"]:
         return json_response(200, [])
     environment = {"id": 1, "name": "production", "html_url": "", "url": "", "node_id": "EN_1"}
@@ -194,7 +201,7 @@ def list_pending_deployments(world: World, request: Request, owner: str, repo: s
 def review_pending_deployments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Approve or reject a waiting run."""
     repository = require_repository(world, request, owner, repo, "write")
-    workflow_run = _get_run_or_404(repository, number)
+    workflow_run = get_record_or_404(repository["runs"], number)
     body = request.json_object()
     has_required_keys = all(key in body for key in ("environment_ids", "state", "comment"))
     awaits_review = workflow_run["waits"]
@@ -259,13 +266,6 @@ def _get_workflow_or_404(repository: Repository, name: str) -> dict[str, Any]:
     for candidate in repository["workflows"]:
         _, _, file_name = candidate["path"].rpartition("/")
         if name in (str(candidate["id"]), file_name):
-            return candidate
-    raise GitHubApiError(404, "Not Found")
-
-
-def _get_run_or_404(repository: Repository, number: str) -> dict[str, Any]:
-    for candidate in repository["runs"]:
-        if str(candidate["id"]) == number:
             return candidate
     raise GitHubApiError(404, "Not Found")
 

@@ -7,7 +7,14 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 
 from . import history, workflow_runs
-from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .access import (
+    GitHubApiError,
+    Repository,
+    format_timestamp,
+    get_record_or_404,
+    paginated_response,
+    require_repository,
+)
 from .serializers import get_repo_url, serialize_user
 
 ROUTES = Routes()
@@ -52,7 +59,7 @@ def create_deployment(world: World, request: Request, owner: str, repo: str) -> 
 def get_deployment(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = require_repository(world, request, owner, repo)
     return json_response(
-        200, serialize_deployment(repository, _get_deployment_or_404(repository, number), request.base_url)
+        200, serialize_deployment(repository, get_record_or_404(repository["deployments"], number), request.base_url)
     )
 
 
@@ -60,7 +67,7 @@ def get_deployment(world: World, request: Request, owner: str, repo: str, number
 def list_statuses(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """List a deployment's statuses, newest first."""
     repository = require_repository(world, request, owner, repo)
-    deployment = _get_deployment_or_404(repository, number)
+    deployment = get_record_or_404(repository["deployments"], number)
     return paginated_response(
         request,
         [
@@ -73,7 +80,7 @@ def list_statuses(world: World, request: Request, owner: str, repo: str, number:
 @ROUTES.add("POST", f"{DEPLOYMENTS_PATH}/{{number}}/statuses")
 def create_status(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = require_repository(world, request, owner, repo, "write")
-    deployment = _get_deployment_or_404(repository, number)
+    deployment = get_record_or_404(repository["deployments"], number)
     body = request.json_object()
     description = body.get("description") or ""
     has_valid_state = body.get("state") in STATES
@@ -131,10 +138,3 @@ def _serialize_status(
         "log_url": "",
         "environment_url": "",
     }
-
-
-def _get_deployment_or_404(repository: Repository, number: str) -> dict[str, Any]:
-    for candidate in repository["deployments"]:
-        if str(candidate["id"]) == number:
-            return candidate
-    raise GitHubApiError(404, "Not Found")

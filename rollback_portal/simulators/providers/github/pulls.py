@@ -7,7 +7,14 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 
 from . import history, issues, rules, workflow_runs
-from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .access import (
+    GitHubApiError,
+    Repository,
+    format_timestamp,
+    get_record_or_404,
+    paginated_response,
+    require_repository,
+)
 from .serializers import get_repo_url, serialize_nested_repository, serialize_user, to_html_url
 
 ROUTES = Routes()
@@ -173,10 +180,7 @@ def advance_merge_queue(world: World, repository: Repository, pull: Pull) -> str
 
 
 def get_pull_or_404(repository: Repository, number: str) -> Pull:
-    for candidate in repository["pulls"]:
-        if str(candidate["number"]) == number:
-            return candidate
-    raise GitHubApiError(404, "Not Found")
+    return get_record_or_404(repository["pulls"], number, key="number")
 
 
 def get_head_sha(repository: Repository, pull: Pull) -> str:

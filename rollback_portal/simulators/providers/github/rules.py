@@ -8,7 +8,15 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 
 from . import workflow_runs
-from .access import GitHubApiError, Repository, format_timestamp, get_app_id, paginated_response, require_repository
+from .access import (
+    GitHubApiError,
+    Repository,
+    format_timestamp,
+    get_app_id,
+    get_record_or_404,
+    paginated_response,
+    require_repository,
+)
 from .serializers import get_repo_url
 
 ROUTES = Routes()
@@ -117,13 +125,15 @@ def create_ruleset(world: World, request: Request, owner: str, repo: str) -> Res
 def get_ruleset(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Return a ruleset, including whether the caller can bypass it."""
     repository = _require_rulesets_plan(world, request, owner, repo)
-    return json_response(200, serialize_ruleset(world, request, repository, _get_ruleset_or_404(repository, number)))
+    return json_response(
+        200, serialize_ruleset(world, request, repository, get_record_or_404(repository["rulesets"], number))
+    )
 
 
 @ROUTES.add("PUT", f"{REPO_PATH}/rulesets/{{number}}")
 def update_ruleset(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = _require_rulesets_plan(world, request, owner, repo, "admin")
-    ruleset = _get_ruleset_or_404(repository, number)
+    ruleset = get_record_or_404(repository["rulesets"], number)
     merged_fields = {**ruleset, **request.json_object()}
     ruleset.update(_validate_ruleset(repository, merged_fields, ruleset["id"]))
     request.record_effect(
@@ -135,7 +145,7 @@ def update_ruleset(world: World, request: Request, owner: str, repo: str, number
 @ROUTES.add("DELETE", f"{REPO_PATH}/rulesets/{{number}}")
 def delete_ruleset(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     repository = _require_rulesets_plan(world, request, owner, repo, "admin")
-    repository["rulesets"].remove(_get_ruleset_or_404(repository, number))
+    repository["rulesets"].remove(get_record_or_404(repository["rulesets"], number))
     request.record_effect("delete_ruleset", repository=repository["full_name"], id=int(number))
     return empty_response(204)
 
@@ -197,10 +207,3 @@ def _covers_ref(repository: Repository, ruleset: dict[str, Any], ref: str) -> bo
     if not any(matches(pattern) for pattern in ref_condition.get("include", [])):
         return False
     return not any(matches(pattern) for pattern in ref_condition.get("exclude", []))
-
-
-def _get_ruleset_or_404(repository: Repository, number: str) -> dict[str, Any]:
-    for candidate in repository["rulesets"]:
-        if str(candidate["id"]) == number:
-            return candidate
-    raise GitHubApiError(404, "Not Found")
