@@ -35,10 +35,7 @@ def check_connection(access: ConnectionConfig) -> list[Finding]:
 
 
 def _check_status(access: ConnectionConfig) -> Finding:
-    response = API.read(access, "/api/v2/status")
-    if not response.ok:
-        raise API.build_read_error(access, response, "Alertmanager's status")
-    body = response.json()
+    body = API.read_json(access, "/api/v2/status", "Alertmanager's status")
     version = dig(body, "versionInfo", "version")
     cluster_status = dig(body, "cluster", "status")
     if not version:

@@ -30,10 +30,7 @@ API = ClerkClient(
 
 def get_json(access: ConnectionConfig, path: str, subject: str) -> object:
     """GET a path under `/v1` and return the body. Raises ProviderError."""
-    response = API.read(access, f"/v1{path}")
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
+    return API.read_json(access, f"/v1{path}", subject)
 
 
 def count_users(access: ConnectionConfig) -> int:

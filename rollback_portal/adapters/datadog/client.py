@@ -13,6 +13,7 @@ from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.check_support import parse_finite
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.pagination import Page, iter_items
 
 ROLLUP_INTERVALS = (60, 300, 600, 1800, 3600, 14400, 86400)  # seconds per point
 MAX_POINTS = 1440
@@ -133,17 +134,18 @@ def iter_events(access: ConnectionConfig, tag: str) -> Iterator[object]:
     seen_ids: set[str] = set()
     now = int(time.time())
     time_range = {"start": now - LOOK_BACK_SECONDS, "end": now + LOOK_AHEAD_SECONDS}
-    for page in range(MAX_PAGES):
-        query: Query = {**time_range, "tags": tag, "unaggregated": "true", "page": page}
+
+    def fetch_page(number: int) -> Page[object, int]:
+        query: Query = {**time_range, "tags": tag, "unaggregated": "true", "page": number}
         page_events = dig(get_json(access, "/api/v1/events", query, "Events"), "events")
         if not isinstance(page_events, list):
             raise ProviderError("Events could not be read: expected a list in Datadog's response.")
         new_events = [event for event in page_events if _get_event_id(event) not in seen_ids]
-        if not new_events:
-            return
         seen_ids.update(_get_event_id(event) for event in new_events)
-        yield from new_events
-    raise ProviderError(f"Too many events: only the first {MAX_PAGES} pages were read.")
+        return Page(new_events, number + 1 if new_events else None)
+
+    limit_error = f"Too many events: only the first {MAX_PAGES} pages were read."
+    return iter_items(fetch_page, start=0, max_pages=MAX_PAGES, limit_error=limit_error)
 
 
 def _get_event_id(event: object) -> str:

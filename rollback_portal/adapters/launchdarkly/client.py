@@ -45,7 +45,4 @@ def format_time_suffix(milliseconds: object) -> str:
 
 def fetch_flag(access: ConnectionConfig, flag: str) -> object:
     """Fetch a flag with its settings in the connection's environment. Raises ProviderError."""
-    response = API.read(access, get_flag_path(access, flag), {"env": get_environment_key(access)})
-    if not response.ok:
-        raise API.build_read_error(access, response, f"Flag {flag}")
-    return response.json()
+    return API.read_json(access, get_flag_path(access, flag), f"Flag {flag}", {"env": get_environment_key(access)})

@@ -43,7 +43,7 @@ def snapshot_path(access: ConnectionConfig, snapshot: Record) -> str:
 
 def fetch_project(access: ConnectionConfig) -> Record:
     """Return the connection's project. Raises ProviderError."""
-    return _extract_record(get_json(access, project_path(access), "The project"), "project")
+    return _extract_record(API.read_json(access, project_path(access), "The project"), "project")
 
 
 def list_branches(access: ConnectionConfig) -> list[Record]:
@@ -51,7 +51,7 @@ def list_branches(access: ConnectionConfig) -> list[Record]:
 
     def fetch_page(cursor: str) -> Page[Record, str]:
         query: Query = {"limit": PAGE_SIZE, "cursor": cursor}
-        body = get_json(access, f"{project_path(access)}/branches", "The branch list", query)
+        body = API.read_json(access, f"{project_path(access)}/branches", "The branch list", query)
         branches = dig(body, "branches")
         if not isinstance(branches, list) or not all(dig(branch, "id") and dig(branch, "name") for branch in branches):
             raise ProviderError("Unexpected response from Neon: expected a list of branches.")
@@ -65,7 +65,7 @@ def list_branches(access: ConnectionConfig) -> list[Record]:
 
 def list_snapshots(access: ConnectionConfig) -> list[Record]:
     """Return every snapshot of the project. Raises ProviderError."""
-    snapshots = dig(get_json(access, f"{project_path(access)}/snapshots", "The snapshot list"), "snapshots")
+    snapshots = dig(API.read_json(access, f"{project_path(access)}/snapshots", "The snapshot list"), "snapshots")
     if not isinstance(snapshots, list):
         raise ProviderError("Unexpected response from Neon: expected a list of snapshots.")
     return snapshots
@@ -79,7 +79,7 @@ def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Re
 
     def fetch_page(cursor: str) -> Page[Record, str]:
         query: Query = {"limit": PAGE_SIZE, "cursor": cursor}
-        body = get_json(access, f"{project_path(access)}/operations", "The operation list", query)
+        body = API.read_json(access, f"{project_path(access)}/operations", "The operation list", query)
         page = dig(body, "operations")
         if not isinstance(page, list):
             raise ProviderError("Unexpected response from Neon: expected a list of operations.")
@@ -101,14 +101,6 @@ def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Re
 def _predates(operation: Record, cutoff: datetime) -> bool:
     created_at = parse_timestamp(dig(operation, "created_at"))
     return created_at is not None and created_at < cutoff
-
-
-def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
-    """GET a path and return the parsed body. Raises ProviderError with a message that starts with `subject`."""
-    response = API.read(access, path, query)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
 
 
 def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Record:

@@ -48,7 +48,7 @@ def _check_key_scope(access: ConnectionConfig, project: Record) -> list[Finding]
         else UNKNOWN_PERMISSIONS_MESSAGE
     )
     try:
-        auth_method = dig(client.get_json(access, "/api/v2/auth", "The API key type"), "auth_method")
+        auth_method = dig(client.API.read_json(access, "/api/v2/auth", "The API key type"), "auth_method")
     except ProviderError:
         return [Finding("ok", permission_message, "rights")]  # project-scoped keys may not read their own type
     scope = KEY_SCOPE_DESCRIPTIONS.get(str(auth_method), f"authentication method {sanitise_text(auth_method)}")

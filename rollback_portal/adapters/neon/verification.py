@@ -97,14 +97,14 @@ def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Re
 
 
 def _fetch_first_database_name(access: ConnectionConfig, branch: Record) -> str:
-    body = client.get_json(access, f"{client.branch_path(access, branch)}/databases", "The database list")
+    body = client.API.read_json(access, f"{client.branch_path(access, branch)}/databases", "The database list")
     return str(dig(body, "databases", 0, "name") or "")
 
 
 def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> str:
     """Return a database's schema as SQL."""
     path = f"{client.branch_path(access, branch)}/schema"
-    sql = dig(client.get_json(access, path, f"The schema of {database}", {"db_name": database}), "sql")
+    sql = dig(client.API.read_json(access, path, f"The schema of {database}", {"db_name": database}), "sql")
     return sql if isinstance(sql, str) else ""
 
 

@@ -58,10 +58,7 @@ def incident_path(id_or_number: str) -> str:
 
 def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> object:
     """GET a REST path and return the parsed body. Raises ProviderError (AccessDeniedError if denied)."""
-    response = REST_API.read(access, path, query)
-    if not response.ok:
-        raise REST_API.build_read_error(access, response, subject or path)
-    return response.json()
+    return REST_API.read_json(access, path, subject or path, query)
 
 
 def fetch_incident(access: ConnectionConfig, id_or_number: str) -> object:

@@ -64,13 +64,11 @@ def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subj
     """
 
     def fetch_page(offset: int) -> Page[object, int]:
-        response = API.read(access, path, {**query, "limit": PAGE_SIZE, "offset": offset or None})
-        if not response.ok:
-            raise API.build_read_error(access, response, subject)
-        items = dig(response.json(), "results")
+        body = API.read_json(access, path, subject, {**query, "limit": PAGE_SIZE, "offset": offset or None})
+        items = dig(body, "results")
         if not isinstance(items, list):
             raise ProviderError(f"{subject} could not be read: expected a list in PostHog's response.")
-        has_next_page = bool(items) and dig(response.json(), "next")
+        has_next_page = bool(items) and dig(body, "next")
         next_offset = offset + len(items) if has_next_page else None
         return Page(items, next_offset)
 
@@ -89,8 +87,5 @@ def _poll_async_query(access: ConnectionConfig, path: str, status: object) -> ob
         if dig(status, "complete"):
             return dig(status, "results")
         time.sleep(POLL_SECONDS)
-        response = API.read(access, f"{path}{query_id}/")
-        if not response.ok:
-            raise API.build_read_error(access, response, "The query result")
-        status = dig(response.json(), "query_status")
+        status = dig(API.read_json(access, f"{path}{query_id}/", "The query result"), "query_status")
     raise ProviderError(f"The PostHog query timed out after {MAX_POLLS * POLL_SECONDS:g}s.")

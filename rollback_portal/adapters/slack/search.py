@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import Any
 
 from rollback_portal.adapters.slack.blocks import MESSAGE_TS_RE, USER_ID_RE, normalise_text
 from rollback_portal.adapters.slack.client import MissingScopeError, call_read_method
@@ -20,6 +21,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
 )
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.pagination import Page, iter_items
 
 EVENT_TYPE = "rollback_portal"
 PAGE_SIZE, MAX_HISTORY_PAGES = 200, 5  # history is newest first
@@ -125,17 +127,17 @@ def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dic
 
     Raises ProviderError, also if the list is too long to search completely.
     """
-    cursor = ""
-    for _ in range(MAX_CHANNEL_LIST_PAGES):
+
+    def fetch_page(cursor: str) -> Page[Any, str]:
         query: Query = {"limit": 1000, "exclude_archived": "true", "cursor": cursor, "types": channel_types}
         body = call_read_method(access, "conversations.list", query)
-        for channel in dig(body, "channels") or []:
-            if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
-                return dict(channel)
-        cursor = str(dig(body, "response_metadata", "next_cursor") or "")
-        if not cursor:
-            return None
-    raise ProviderError(f"The workspace has too many channels to find “{name}” by name. Use the channel ID.")
+        return Page(dig(body, "channels") or [], str(dig(body, "response_metadata", "next_cursor") or ""))
+
+    limit_error = f"The workspace has too many channels to find “{name}” by name. Use the channel ID."
+    for channel in iter_items(fetch_page, start="", max_pages=MAX_CHANNEL_LIST_PAGES, limit_error=limit_error):
+        if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
+            return dict(channel)
+    return None
 
 
 def _scan_messages(messages: Iterator[object], marker: str, text: str) -> SearchResult:

@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
+from rollback_portal.sdk.api_client import ApiClient, require_credential
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
-from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.shared.catalogue import reader
 from rollback_portal.sdk.timestamps import MAX_TIMESTAMP, MIN_TIMESTAMP
@@ -71,7 +70,7 @@ def get_backups_path(access: ConnectionConfig) -> str:
 
 def fetch_project(access: ConnectionConfig) -> JsonObject:
     """Return the project with its `status`. Raises ProviderError."""
-    body = get_json(access, get_project_path(access), "The project")
+    body = API.read_json(access, get_project_path(access), "The project")
     if not isinstance(body, dict) or not isinstance(body.get("status"), str):
         raise ProviderError("Unexpected response from Supabase: expected a project with a status.")
     return body
@@ -79,7 +78,7 @@ def fetch_project(access: ConnectionConfig) -> JsonObject:
 
 def fetch_backups(access: ConnectionConfig) -> BackupCatalog:
     """Return the daily backups and the recovery window. Raises ProviderError."""
-    body = get_json(access, get_backups_path(access), "The backup list")
+    body = API.read_json(access, get_backups_path(access), "The backup list")
     rows = dig(body, "backups")
     if not isinstance(rows, list):
         raise ProviderError("Unexpected response from Supabase: expected a list of backups.")
@@ -123,7 +122,7 @@ def fetch_restore_point(access: ConnectionConfig, name: str) -> RestorePoint | N
 def fetch_service_health(access: ConnectionConfig, names: tuple[str, ...]) -> dict[str, tuple[str, str]]:
     """Return the status and error text of each requested service. Raises ProviderError."""
     query = "&".join(f"services={name}" for name in names)
-    body = get_json(access, f"{get_project_path(access)}/health?{query}", "The project's health status")
+    body = API.read_json(access, f"{get_project_path(access)}/health?{query}", "The project's health status")
     if not isinstance(body, list):
         raise ProviderError("Unexpected response from Supabase: expected a list of service statuses.")
     health_by_service = {}
@@ -150,12 +149,13 @@ def fetch_postgres_start_time(access: ConnectionConfig) -> datetime | None:
 
 def run_read_only_query(access: ConnectionConfig, query: str) -> list[JsonObject]:
     """Return the rows of a query run through Supabase's read-only endpoint. Raises ProviderError."""
-    response = API.read(
-        access, f"{get_project_path(access)}/database/query/read-only", method="POST", body={"query": query}
+    body = API.read_json(
+        access,
+        f"{get_project_path(access)}/database/query/read-only",
+        "The database",
+        method="POST",
+        body={"query": query},
     )
-    if not response.ok:
-        raise API.build_read_error(access, response, "The database")
-    body = response.json()
     if not isinstance(body, list) or not all(isinstance(row, dict) for row in body):
         raise ProviderError("Unexpected response from Supabase: expected query rows.")
     return body
@@ -169,14 +169,6 @@ def fetch_catalogue(access: ConnectionConfig) -> CatalogueSnapshot:
     """
     rows = run_read_only_query(access, reader.SETTINGS_STATEMENTS + reader.CATALOGUE_QUERY)
     return reader.parse_records([str(row.get("record")) for row in rows])
-
-
-def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> object:
-    """Return the parsed response to a GET. Raises ProviderError with a message that starts with `subject`."""
-    response: Response = API.read(access, path, query)
-    if not response.ok:
-        raise API.build_read_error(access, response, subject)
-    return response.json()
 
 
 def _parse_service_status(service: object) -> str:

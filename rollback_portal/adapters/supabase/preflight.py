@@ -58,7 +58,7 @@ def _check_plan(access: ConnectionConfig, project: client.JsonObject) -> list[Fi
     if not str(slug).isascii():  # unusable in a URL path
         return []
     try:
-        body = client.get_json(access, f"/v1/organizations/{slug}", "The plan")
+        body = client.API.read_json(access, f"/v1/organizations/{slug}", "The plan")
     except ProviderError:
         return []  # a scoped token may lack access; the backup check suffices
     plan = sanitise_text(dig(body, "plan"))

@@ -52,10 +52,12 @@ def _list_teams(access: ConnectionConfig) -> list[object]:
 
 def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
     def fetch_page(cursor: str | None) -> Page[DiscoveredResource, str | None]:
-        response = API.read(access, "/v10/projects", {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor})
-        if not response.ok:
-            raise API.build_read_error(access, response, f"The project list for {team_name}")
-        body = response.json()
+        body = API.read_json(
+            access,
+            "/v10/projects",
+            f"The project list for {team_name}",
+            {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor},
+        )
         return Page(_parse_projects(body, team_id, team_name), dig(body, "pagination", "next"))
 
     return iter_items(fetch_page, start=None, max_pages=MAX_DISCOVERED_RESOURCES // PAGE_SIZE)
