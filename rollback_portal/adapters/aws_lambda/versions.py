@@ -12,6 +12,7 @@ from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.text import join_names
 
 VERSION_RE = re.compile(r"v?[0-9]{1,9}\.[0-9][0-9A-Za-z.+-]{0,60}")
 COMMIT_RE = re.compile(r"(?![0-9]{7,39}$)[0-9a-f]{7,40}")  # a shorter number is probably a date or a build
@@ -90,14 +91,13 @@ def list_variable_risks(current: Record, target: Record) -> list[str]:
         "Environment variables that are removed": old_values.keys() - new_values.keys(),
         "Environment variables that are added": new_values.keys() - old_values.keys(),
     }
-    return [f"{statement}: {_join_names(sorted(names))}." for statement, names in names_by_statement.items() if names]
+    return [
+        f"{statement}: {join_names(map(sanitise_text, sorted(names)), limit=MAX_LISTED_NAMES)}."
+        for statement, names in names_by_statement.items()
+        if names
+    ]
 
 
 def list_changed_settings(current: Record, target: Record) -> list[str]:
     """Return the labels of the settings that differ between two versions."""
     return [label for key, label in COMPARED_SETTINGS.items() if current.get(key) != target.get(key)]
-
-
-def _join_names(names: Sequence[str]) -> str:
-    listed = ", ".join(map(sanitise_text, names[:MAX_LISTED_NAMES]))
-    return listed if len(names) <= MAX_LISTED_NAMES else f"{listed} and {len(names) - MAX_LISTED_NAMES} more"

@@ -8,6 +8,7 @@ from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_c
 from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixScheme
+from rollback_portal.text import format_count
 
 USERS_CHECK = Check(
     "users",
@@ -81,8 +82,6 @@ def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
         message = "Clerk returned an invalid key set."
         return CheckResult(None, message, (("unknown", message),))  # None: neither passed nor failed
     if keys:
-        noun = "signing key" if len(keys) == 1 else "signing keys"
-        message = f"Clerk returned {len(keys)} {noun}."
-        return CheckResult.from_message(True, message)
+        return CheckResult.from_message(True, f"Clerk returned {format_count(len(keys), 'signing key')}.")
     message = "Clerk has no signing keys, so sessions cannot be verified."
     return CheckResult.from_message(False, message)

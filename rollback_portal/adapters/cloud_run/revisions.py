@@ -11,6 +11,7 @@ from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.text import join_names
 
 Revision = Mapping[str, Any]
 SUCCEEDED, FAILED = "CONDITION_SUCCEEDED", "CONDITION_FAILED"
@@ -87,9 +88,11 @@ def list_variable_warnings(target: Revision, serving: list[Revision]) -> list[st
 
     warnings = []
     if changed:
-        warnings.append(f"These environment variables change with the revision: {_join_names(changed)}.")
+        names = join_names(map(sanitise_text, sorted(changed)), limit=MAX_LISTED_NAMES)
+        warnings.append(f"These environment variables change with the revision: {names}.")
     if unpinned:
-        warnings.append(f"These secrets have no fixed version, so they keep today's value: {_join_names(unpinned)}.")
+        names = join_names(map(sanitise_text, sorted(unpinned)), limit=MAX_LISTED_NAMES)
+        warnings.append(f"These secrets have no fixed version, so they keep today's value: {names}.")
     return warnings
 
 
@@ -100,8 +103,3 @@ def _get_variables(revision: Revision) -> dict[tuple[int, str], object]:
         for position, container in enumerate(revision.get("containers", ()))
         for variable in container.get("env", ())
     }
-
-
-def _join_names(names: set[str]) -> str:
-    remainder = f" and {len(names) - MAX_LISTED_NAMES} more" if len(names) > MAX_LISTED_NAMES else ""
-    return ", ".join(map(sanitise_text, sorted(names)[:MAX_LISTED_NAMES])) + remainder

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.text import join_names
 
 Bindings = Mapping[str, Mapping[str, object]]  # by name
 SECRET_TYPES = ("secret_text", "secret_key")
@@ -13,11 +14,6 @@ SECRET_TYPES = ("secret_text", "secret_key")
 def list_secrets(bindings: Bindings) -> set[str]:
     """Return the names of the secrets. Cloudflare does not reveal their values, so these cannot be compared."""
     return {name for name, binding in bindings.items() if binding.get("type") in SECRET_TYPES}
-
-
-def format_names(names: Iterable[str]) -> str:
-    """Return the names as a sorted, comma-separated list."""
-    return ", ".join(sorted(map(sanitise_text, names)))
 
 
 def describe_changes(label: str, target: Bindings, serving: Iterable[Bindings]) -> list[str]:
@@ -30,5 +26,7 @@ def describe_changes(label: str, target: Bindings, serving: Iterable[Bindings]) 
         added |= target.keys() - current.keys()
         removed |= current.keys() - target.keys()
     groups = {"Changed": changed, "Added": added, "Removed": removed}
-    changes = " ".join(f"{title}: {format_names(names)}." for title, names in groups.items() if names)
+    changes = " ".join(
+        f"{title}: {join_names(sorted(map(sanitise_text, names)))}." for title, names in groups.items() if names
+    )
     return [f"{label} brings its own variables and bindings. {changes}"] if changes else []

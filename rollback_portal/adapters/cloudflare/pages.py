@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from rollback_portal.adapters.cloudflare.bindings import Bindings, describe_changes, format_names, list_secrets
+from rollback_portal.adapters.cloudflare.bindings import Bindings, describe_changes, list_secrets
 from rollback_portal.adapters.cloudflare.client import fetch_result, get_account_path, get_project_name, get_result
 from rollback_portal.adapters.cloudflare.project import Project, ProjectState
 from rollback_portal.sdk.api_client import Query, quote_path_segment
@@ -16,6 +16,7 @@ from rollback_portal.sdk.contract import ConnectionConfig, ResolvedParameters
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import ChangeSender, Consequence, Effect, Goal, HostState, NextAction
+from rollback_portal.text import join_names
 
 PRODUCT = "pages"
 # Cloudflare rejects larger pages with 400.
@@ -106,7 +107,7 @@ def review(state: ProjectState, goal: Goal) -> ResolvedParameters:
     notes = [("ok", CACHE_NOTE)]
     if secrets and goal.reference != state.live:
         message = f"Cloudflare does not report whether these secrets have changed since {goal.label} was built"
-        notes.append(("warning", f"{message}: {format_names(secrets)}."))
+        notes.append(("warning", f"{message}: {join_names(sorted(map(sanitise_text, secrets)))}."))
     if state.resource.is_building:
         notes.append(("warning", f"A production build is in progress. It will replace {goal.label}."))
     live_variables = [variables_by_deployment[reference] for reference in state.shares]  # those with traffic

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from rollback_portal.adapters.cloudflare import durable_objects
-from rollback_portal.adapters.cloudflare.bindings import Bindings, describe_changes, format_names, list_secrets
+from rollback_portal.adapters.cloudflare.bindings import Bindings, describe_changes, list_secrets
 from rollback_portal.adapters.cloudflare.client import (
     API,
     fetch_result,
@@ -25,6 +25,7 @@ from rollback_portal.sdk.contract import ConnectionConfig, Parameter, ResolvedPa
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.hosting import ChangeSender, Consequence, Effect, Goal, HostState, NextAction
+from rollback_portal.text import join_names
 
 ApiObject = Mapping[str, Any]  # a version or deployment from the Cloudflare API
 
@@ -164,7 +165,8 @@ def _resolve_force(
         return ResolvedParameters(risks=risks)
     force_risk = f"{goal.label} is deployed with “force”, which overrides Cloudflare's check for changed secrets."
     if secrets:
-        force_risk += f" These secrets may get the values that it was uploaded with: {format_names(secrets)}."
+        names = join_names(sorted(map(sanitise_text, secrets)))
+        force_risk += f" These secrets may get the values that it was uploaded with: {names}."
     return ResolvedParameters({FORCE.name: True}, risks=[*risks, force_risk])
 
 

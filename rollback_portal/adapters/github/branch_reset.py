@@ -22,6 +22,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.code_host_branches import get_backup_branch_name
+from rollback_portal.text import format_count
 
 BLOCKING_RULES = {
     "non_fast_forward": "blocks force pushes",
@@ -149,7 +150,7 @@ def _describe_loss(branch: str, commit: str, head_sha: str, comparison: refs.Com
         return f"None: {branch} is already at {commit[:7]}."
     if not comparison.ahead:
         return f"No commits: {commit[:7]} is ahead of {branch}."
-    commit_count = "1 commit" if comparison.ahead == 1 else f"{comparison.ahead} commits"
+    commit_count = format_count(comparison.ahead, "commit")
     message = (
         f"{commit_count} on {branch} after {commit[:7]}, up to {head_sha[:7]}. Notify anyone who has fetched "
         "the branch."

@@ -11,6 +11,7 @@ from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.shared.trackers import IssueStatus
+from rollback_portal.text import join_names
 
 
 @dataclass(frozen=True)
@@ -44,10 +45,7 @@ def get_status_error(status: object) -> str:
     """Return an error message if the status name is unknown, otherwise an empty string."""
     if _normalize_status(status) in STATE_BY_STATUS_NAME:
         return ""
-    return (
-        f"Unknown GitHub issue status “{sanitise_text(status)}”. Use {', '.join(STATE_LABELS[:-1])} or "
-        f"{STATE_LABELS[-1]}."
-    )
+    return f"Unknown GitHub issue status “{sanitise_text(status)}”. Use {join_names(STATE_LABELS, 'or')}."
 
 
 def parse_status(status: object) -> IssueState:

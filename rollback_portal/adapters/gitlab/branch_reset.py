@@ -27,6 +27,7 @@ from rollback_portal.sdk.outcomes import dig, rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.code_host_branches import get_backup_branch_name
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.text import format_count
 
 REGULAR_FILE_MODES = ("100644", "100755")
 MAX_DIRECTORIES_SEARCHED = 10
@@ -186,7 +187,7 @@ def _describe_loss(branch: str, commit: str, head_sha: str, count: int) -> str:
     """Tell approvers what is lost by resetting `branch` to `commit`, which discards `count` commits."""
     if not count:
         return f"No commits: {commit[:7]} already includes every commit on {branch}."
-    count_text = "1 commit" if count == 1 else f"{count} commits"
+    count_text = format_count(count, "commit")
     return (
         f"{count_text} on {branch} after {commit[:7]}, up to {head_sha[:7]}. Notify anyone who has fetched the branch."
     )

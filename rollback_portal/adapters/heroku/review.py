@@ -12,6 +12,7 @@ from rollback_portal.sdk.api_client import AccessDeniedError, quote_path_segment
 from rollback_portal.sdk.contract import ConnectionConfig, ResolvedParameters
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.shared.hosting import Goal, HostState
+from rollback_portal.text import join_names
 
 WRITE_SCOPES = frozenset({"global", "write", "write-protected"})
 MIN_REMAINING_REQUESTS = 500  # about half an hour of polling one app
@@ -115,7 +116,8 @@ def _list_release_warnings(goal: Goal, target: Json, current: Json, slug: Json |
     target_plans = set(target.get("addon_plan_names") or ())
     current_plans = set(current.get("addon_plan_names") or ())
     if changed_plans := target_plans.symmetric_difference(current_plans):
-        yield f"Add-ons have changed since {goal.label} and are not rolled back: {_format_names(changed_plans)}."
+        names = join_names(map(sanitise_text, sorted(changed_plans)), limit=MAX_LISTED_NAMES)
+        yield f"Add-ons have changed since {goal.label} and are not rolled back: {names}."
 
 
 def _describe_same_code(state: HostState[App], goal: Goal) -> str:
@@ -149,9 +151,8 @@ def _list_config_risks(access: ConnectionConfig, goal: Goal) -> list[str]:
         f"These config vars are removed, because {goal.label} does not have them": current.keys() - target.keys(),
         f"These deleted config vars come back with {goal.label}": target.keys() - current.keys(),
     }
-    return [f"{statement}: {_format_names(names)}." for statement, names in changes.items() if names]
-
-
-def _format_names(names: set[str]) -> str:
-    listed_names = ", ".join(sanitise_text(name) for name in sorted(names)[:MAX_LISTED_NAMES])
-    return f"{listed_names} and {len(names) - MAX_LISTED_NAMES} more" if len(names) > MAX_LISTED_NAMES else listed_names
+    return [
+        f"{statement}: {join_names(map(sanitise_text, sorted(names)), limit=MAX_LISTED_NAMES)}."
+        for statement, names in changes.items()
+        if names
+    ]

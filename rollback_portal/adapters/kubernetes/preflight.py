@@ -21,6 +21,7 @@ from rollback_portal.adapters.kubernetes.workloads.resources import (
 )
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.text import format_count
 
 
 def run_checks(access: ConnectionConfig) -> list[Finding]:
@@ -148,8 +149,7 @@ def _check_rollback_targets(access: ConnectionConfig, workload: Workload) -> lis
     current = revisions.find_current(workload, history)
     others = [revision for revision in history if revision is not current]
     if others:
-        noun = "revisions" if len(others) > 1 else "revision"
-        return [Finding("ok", f"{len(others)} other {noun} available for rollback.", "deployments")]
+        return [Finding("ok", f"{format_count(len(others), 'other revision')} available for rollback.", "deployments")]
 
     history_limit = dig(workload.body, "spec", "revisionHistoryLimit")
     hint = (

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from rollback_portal.adapters.railway.client import run_query
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.text import join_names
 
 Variables = Mapping[str, str | None]  # a sealed variable has no value
 GENERATED_PREFIXES = ("RAILWAY_GIT_", "RAILWAY_DEPLOYMENT_ID", "RAILWAY_SNAPSHOT_ID", "RAILWAY_REPLICA_")
@@ -44,9 +45,8 @@ def describe_differences(current: Variables, target: Variables) -> str:
         "Added": target.keys() - shared,
         "Sealed, so they may change": sealed,
     }
-    return " ".join(f"{effect}: {_format_names(sorted(names))}." for effect, names in names_by_effect.items() if names)
-
-
-def _format_names(names: Sequence[str]) -> str:
-    listed = ", ".join(map(sanitise_text, names[:MAX_LISTED_NAMES]))
-    return f"{listed} and {len(names) - MAX_LISTED_NAMES} more" if len(names) > MAX_LISTED_NAMES else listed
+    return " ".join(
+        f"{effect}: {join_names(map(sanitise_text, sorted(names)), limit=MAX_LISTED_NAMES)}."
+        for effect, names in names_by_effect.items()
+        if names
+    )

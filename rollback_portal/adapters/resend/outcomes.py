@@ -13,6 +13,7 @@ from rollback_portal.sdk.outcomes import (
     rejected_outcome,
     retry_later_outcome,
 )
+from rollback_portal.text import format_count
 
 QUOTA_PERIOD_BY_ERROR = {"daily_quota_exceeded": "daily", "monthly_quota_exceeded": "monthly"}
 IN_FLIGHT_WAIT_SECONDS = 2.0
@@ -53,7 +54,7 @@ def classify_response(response: Response, error_text: str, email_count: int) -> 
             error_text=error_text,
             response=response,
         )
-    return classify_error_response(response, f"send {_format_email_count(email_count)}", error_text)
+    return classify_error_response(response, f"send {format_count(email_count, 'email')}", error_text)
 
 
 def _confirm_accepted(response: Response, email_count: int) -> Outcome:
@@ -66,9 +67,5 @@ def _confirm_accepted(response: Response, email_count: int) -> Outcome:
             f"{UNKNOWN_EFFECT_MESSAGE} {IDEMPOTENCY_WINDOW_MESSAGE}"
         )
         return ambiguous_outcome(message, response)
-    message = f"Resend accepted {_format_email_count(email_count)}. See Resend for delivery status."
+    message = f"Resend accepted {format_count(email_count, 'email')}. See Resend for delivery status."
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"mails": email_ids})
-
-
-def _format_email_count(email_count: int) -> str:
-    return "1 email" if email_count == 1 else f"{email_count} emails"

@@ -12,6 +12,7 @@ from rollback_portal.sdk.check_support import build_expiry_finding
 from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.timestamps import parse_timestamp
+from rollback_portal.text import format_count, pluralise
 
 DAY_SECONDS = 86_400
 REQUIRED_PERMISSIONS = {  # keys of the project's `permissions` object
@@ -185,12 +186,11 @@ def _check_variables(access: ConnectionConfig, live_id: str) -> list[Finding]:
 
 
 def _describe_variable_counts(total: int, sensitive_count: int) -> str:
-    noun = "variable" if total == 1 else "variables"
     if sensitive_count:
-        verb = "is" if sensitive_count == 1 else "are"
-        return f"{sensitive_count} of {total} environment {noun} {verb} sensitive and can only be restored manually."
-    verb = "is" if total == 1 else "are"
-    return f"{total} production environment {noun} {verb} readable."
+        variables = format_count(total, "environment variable")
+        verb = pluralise(sensitive_count, "is", "are")
+        return f"{sensitive_count} of {variables} {verb} sensitive and can only be restored manually."
+    return f"{format_count(total, 'production environment variable')} {pluralise(total, 'is', 'are')} readable."
 
 
 def _check_routing_rules(access: ConnectionConfig) -> list[Finding]:

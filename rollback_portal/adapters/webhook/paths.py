@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from rollback_portal.text import format_count
+
 MAX_TEXT_LENGTH = 500
 ROOT_PREFIX_RE = re.compile(r"\$(?=[.\[,\s]|\Z)")
 NAME_RE = re.compile(r'[^.\[\],"=]+')
@@ -99,8 +101,7 @@ def iter_leaves(node: object, steps: tuple[str | int, ...] = ()) -> Iterator[tup
 def describe_type(node: object) -> str:
     """Return a JSON value's type for a message, such as “a list of 3 items”."""
     if isinstance(node, list):
-        noun = "item" if len(node) == 1 else "items"
-        return f"a list of {len(node)} {noun}"
+        return f"a list of {format_count(len(node), 'item')}"
     if isinstance(node, dict):
         return "an object"
     return "null" if node is None else "a single value"

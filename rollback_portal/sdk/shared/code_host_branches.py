@@ -19,6 +19,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import rejected_outcome
 from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.text import format_count
 
 BACKUP_BRANCH_PREFIX = "kept-by-rollback-portal"
 
@@ -83,8 +84,7 @@ class BranchActions:
         if newer_count is None:  # the source commit is not an ancestor of the branch
             summary = f"{branch} already exists at {head_sha[:7]} and is not based on {source} ({source_sha[:7]})."
             return Observation(ObservedState.OTHER, summary, {"branch": head_sha, "source": source_sha})
-        noun = "commit" if newer_count == 1 else "commits"
-        newer_note = f", plus {newer_count} newer {noun}" if newer_count else ""
+        newer_note = f", plus {format_count(newer_count, 'newer commit')}" if newer_count else ""
         summary = f"{branch} is based on {source} ({source_sha[:7]}){newer_note}."
         return Observation(ObservedState.DESIRED, summary, {"branch": head_sha})
 
