@@ -34,7 +34,6 @@ API = ApiClient(
     },
 )
 _REPOSITORY_RE = re.compile(r"([A-Za-z0-9](?:[A-Za-z0-9-]{0,38}))/([A-Za-z0-9._-]{1,100})\Z")
-_INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 
 
 def get_repository_path(access: ConnectionConfig) -> str:
@@ -43,14 +42,6 @@ def get_repository_path(access: ConnectionConfig) -> str:
     if not _REPOSITORY_RE.match(full_name) or full_name.endswith(("/.", "/..")):
         raise AccessDeniedError(f"Invalid GitHub repository “{sanitise_text(full_name)}”: expected owner/name.")
     return f"/repos/{full_name}"
-
-
-def get_ref_name_error(name: object) -> str:
-    """Return an error message for an invalid branch or tag name (git check-ref-format), or an empty string."""
-    ref_name = str(name)
-    if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
-        return ""
-    return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
 def get_sha_error(sha: object, min_length: int = 7) -> str:

@@ -22,7 +22,7 @@ from rollback_portal.adapters.github import (
     verification,
     workflow_run,
 )
-from rollback_portal.adapters.github.client import API, get_ref_name_error, get_repository_path, get_sha_error
+from rollback_portal.adapters.github.client import API, get_repository_path, get_sha_error
 from rollback_portal.sdk.account_identity.account import Account, normalise_url
 from rollback_portal.sdk.capabilities.commits import CommitComparison
 from rollback_portal.sdk.check_support import always_returns_check_result
@@ -45,7 +45,12 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError, read_prerequisite
-from rollback_portal.sdk.shared.code_hosts import CODE_ROLE, build_freeze_inverse, validate_pull_request_numbers
+from rollback_portal.sdk.shared.code_hosts import (
+    CODE_ROLE,
+    build_freeze_inverse,
+    get_ref_name_error,
+    validate_pull_request_numbers,
+)
 from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 

@@ -9,7 +9,6 @@ from urllib.parse import quote
 from rollback_portal.adapters.github.client import (
     get_json,
     get_json_or_none,
-    get_ref_name_error,
     get_sha_error,
     require_text,
 )
@@ -17,6 +16,7 @@ from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.shared.code_hosts import get_ref_name_error
 
 MAX_TAG_DEPTH = 5
 

@@ -29,7 +29,6 @@ API = ApiClient(
     lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'GitLab').removeprefix('Bearer ')}"},
 )
 _PROJECT_PATH_RE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*(?:/[A-Za-z0-9_][A-Za-z0-9_.-]*){1,20}\Z")
-_INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 
 
 def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
@@ -65,14 +64,6 @@ def get_project_path(access: ConnectionConfig) -> str:
             "project ID."
         )
     return f"/api/v4/projects/{quote(project, safe='')}"
-
-
-def validate_ref_name(name: object) -> str:
-    """Return an error message if `name` is not a valid branch or tag name (git check-ref-format), or ""."""
-    ref_name = str(name)
-    if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
-        return ""
-    return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
 def extract_error_text(access: ConnectionConfig, response: Response) -> str:

@@ -25,7 +25,6 @@ from rollback_portal.adapters.gitlab.client import (
     ProjectMovedError,
     get_project_path,
     normalise_config,
-    validate_ref_name,
 )
 from rollback_portal.sdk.account_identity.account import Account, normalise_url
 from rollback_portal.sdk.capabilities.commits import CommitComparison
@@ -49,7 +48,12 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
-from rollback_portal.sdk.shared.code_hosts import CODE_ROLE, build_freeze_inverse, validate_pull_request_numbers
+from rollback_portal.sdk.shared.code_hosts import (
+    CODE_ROLE,
+    build_freeze_inverse,
+    get_ref_name_error,
+    validate_pull_request_numbers,
+)
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SharedSecretScheme
 
 ACTION_HANDLERS = {
@@ -127,7 +131,7 @@ class GitLab(Provider):
         params = {name: value for name, value in call.parameters.items() if value not in (None, "")}
         ref_names = [params[name] for name in REF_PARAMETERS if name in params]
         for ref_name in ref_names:
-            if ref_error := validate_ref_name(ref_name):
+            if ref_error := get_ref_name_error(ref_name, allow_hash=True):
                 errors.append(ref_error)
         errors += validate_pull_request_numbers(call.action, params, "merge request")
         if not isinstance(params.get("inputs", {}), dict):

@@ -10,11 +10,11 @@ from rollback_portal.adapters.gitlab.client import (
     get_json_or_none,
     get_project,
     require_text,
-    validate_ref_name,
 )
 from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.shared.code_hosts import get_ref_name_error
 
 
 def get_production_branch(access: ConnectionConfig) -> str:
@@ -31,7 +31,7 @@ def get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
 
 def require_valid_name(name: str) -> str:
     """Return `name` if it is a valid branch or tag name. Raises AccessDeniedError otherwise."""
-    if error := validate_ref_name(name):
+    if error := get_ref_name_error(name, allow_hash=True):
         raise AccessDeniedError(error)
     return name
 

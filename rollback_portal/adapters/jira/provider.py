@@ -92,15 +92,7 @@ class Jira(Provider):
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue key and the link URL."""
-        if errors := super().validate_action(call):
-            return list(errors)
-        if "issue" in call.parameters:
-            key_error = validate_issue_key(call.parameters["issue"])
-            if key_error:
-                return [key_error]
-        if call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            return ["“url” must be an HTTP or HTTPS URL."]
-        return []
+        return list(super().validate_action(call)) or trackers.validate_issue_and_link(call, validate_issue_key)
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue key."""

@@ -77,15 +77,7 @@ class Linear(Provider):
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue identifier and the link URL."""
-        if errors := super().validate_action(call):
-            return list(errors)
-        if "issue" in call.parameters:
-            reference_error = validate_issue_reference(call.parameters["issue"])
-            if reference_error:
-                return [reference_error]
-        if call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
-            return ["“url” must be an HTTP or HTTPS URL."]
-        return []
+        return list(super().validate_action(call)) or trackers.validate_issue_and_link(call, validate_issue_reference)
 
     def validate_check(self, call: ActionCall) -> Sequence[str]:
         """Add validation of the issue identifier."""

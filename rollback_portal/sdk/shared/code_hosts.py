@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -17,9 +18,11 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
+from rollback_portal.sdk.outcomes import sanitise_text
 
 CODE_ROLE = "code"
 DEPLOYMENT_STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
+_INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 OPTIONAL_BRANCH_PARAMETER = Parameter("branch", "Branch", required=False, help="Defaults to the connection's branch.")
 OPTIONAL_COMMIT_PARAMETER = Parameter(
     "commit", "Commit", required=False, help="Commit SHA. Defaults to the latest commit on the branch."
@@ -72,6 +75,15 @@ def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, ...]:
         ),
         Check("deployment", "Deployment succeeded", (environment, deployed_commit), roles=(CODE_ROLE,)),
     )
+
+
+def get_ref_name_error(name: object, *, allow_hash: bool = False) -> str:
+    """Return an error message for an invalid branch or tag name (git check-ref-format), or ""."""
+    ref_name = str(name)
+    is_well_formed = re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", ref_name)
+    if is_well_formed and not _INVALID_REF_RE.search(ref_name) and (allow_hash or "#" not in ref_name):
+        return ""
+    return f"Invalid branch or tag name “{sanitise_text(ref_name)}”: use letters, digits, “/”, “.”, “_” and “-”."
 
 
 def validate_pull_request_numbers(action: str, parameters: Mapping[str, Any], request_noun: str) -> list[str]:

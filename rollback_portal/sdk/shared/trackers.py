@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Protocol, runtime_checkable
@@ -112,6 +112,15 @@ def describe_lasting_tracker_effects(call: ActionCall, tracker_name: str) -> Seq
     if call.action == SET_ISSUE_STATUS_ACTION:
         return ("Both status changes remain in the issue history.",)
     return (f"Content added to {tracker_name} is not removed, and notifications may already have been sent.",)
+
+
+def validate_issue_and_link(call: ActionCall, get_issue_error: Callable[[str], str]) -> list[str]:
+    """Return the error in the call's issue reference or link URL, if there is one."""
+    if "issue" in call.parameters and (issue_error := get_issue_error(call.parameters["issue"])):
+        return [issue_error]
+    if call.action == "link" and not is_http_url(call.parameters["url"]):
+        return ["“url” must be an HTTP or HTTPS URL."]
+    return []
 
 
 def is_http_url(url: object) -> bool:

@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 
-from rollback_portal.adapters.github.client import get_ref_name_error
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -14,6 +13,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
 )
+from rollback_portal.sdk.shared.code_hosts import get_ref_name_error
 from rollback_portal.simulators import Simulators
 from tests.adapters.conftest import Connect
 from tests.adapters.support.hub import (
