@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from rollback_portal.adapters.gitlab import actions as known_actions
 from rollback_portal.adapters.gitlab import (
     branch_reset,
     branches,
@@ -20,6 +19,7 @@ from rollback_portal.adapters.gitlab import (
     preflight,
     verification,
 )
+from rollback_portal.adapters.gitlab.actions import ACTIONS, CHECKS
 from rollback_portal.adapters.gitlab.client import (
     API,
     ProjectMovedError,
@@ -108,8 +108,8 @@ class GitLab(Provider):
     )
     # The secret is sent in a header and the body has no ID, so deliveries are deduplicated by their content.
     hook = SharedSecretScheme("X-Gitlab-Token", event=("object_kind",), prefix="")
-    actions = known_actions.ACTIONS
-    checks = known_actions.CHECKS
+    actions = ACTIONS
+    checks = CHECKS
     roles = (CODE_ROLE,)
     support = "https://about.gitlab.com/support/"
 

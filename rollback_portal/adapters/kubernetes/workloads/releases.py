@@ -146,7 +146,7 @@ def _build_hosted_deployment(
         ready=True,
         served_production=True if is_live else None,  # None means unknown: the cluster does not record past traffic
         commit=images.parse_commit(images.get_tag(image)),
-        message=revision.cause or image,  # `cause` is Kubernetes' recorded change cause
+        message=revision.change_cause or image,
         version=version_labels[revision.reference],
         # Kubernetes renumbers a revision each time that it is rolled back to.
         aliases=tuple(str(number) for number in sorted(revision.numbers) if str(number) != revision.reference),

@@ -56,7 +56,7 @@ class Revision:
     names: tuple[str, ...]
     template: dict[str, Any]
     created_at: datetime | None
-    cause: str = ""
+    change_cause: str = ""
     pods: int = 0
     ready: int = 0
 
@@ -230,7 +230,7 @@ def _parse_replica_set(replica_set: Mapping[str, object], annotation: str) -> Re
         names=(str(dig(replica_set, "metadata", "name")),),
         template=normalise_template(argo_rollouts.get_original_template(replica_set)),
         created_at=parse_timestamp(str(dig(replica_set, "metadata", "creationTimestamp"))),
-        cause=str(annotations.get(CHANGE_CAUSE_ANNOTATION, "")),
+        change_cause=str(annotations.get(CHANGE_CAUSE_ANNOTATION, "")),
         pods=int(dig(replica_set, "status", "replicas") or 0),
         ready=int(dig(replica_set, "status", "readyReplicas") or 0),
     )
@@ -252,7 +252,7 @@ def _parse_controller_revision(
         names=(name,),
         template=normalise_template(dig(controller_revision, "data", "spec", "template")),
         created_at=parse_timestamp(str(dig(controller_revision, "metadata", "creationTimestamp"))),
-        cause=str(dig(controller_revision, "metadata", "annotations", CHANGE_CAUSE_ANNOTATION) or ""),
+        change_cause=str(dig(controller_revision, "metadata", "annotations", CHANGE_CAUSE_ANNOTATION) or ""),
         pods=len(revision_pods),
         ready=sum(is_ready(pod) for pod in revision_pods),
     )

@@ -306,7 +306,7 @@ def _build_patch(workload: Workload, template: object, annotations: Mapping[str,
 def _build_annotations(workload: Workload, target: Revision, history: list[Revision]) -> dict[str, str | None]:
     """Return the annotations to write with the template: the change cause, or the revision numbers to preserve."""
     if workload.ref.kind in revisions.REVISION_ANNOTATIONS:  # Deployments and Rollouts track former numbers themselves
-        return {revisions.CHANGE_CAUSE_ANNOTATION: target.cause or None}  # None removes the annotation
+        return {revisions.CHANGE_CAUSE_ANNOTATION: target.change_cause or None}  # None removes the annotation
     # StatefulSets and DaemonSets forget a revision's old number when a rollback renumbers it.
     return {revisions.SAVED_NUMBERS_ANNOTATION: revisions.serialize_numbers(history)}
 
