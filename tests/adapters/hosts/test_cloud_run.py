@@ -121,7 +121,7 @@ def test_plan_names_variables_without_their_values_and_changes_nothing(
     access: ConnectionConfig, simulators: Simulators
 ) -> None:
     notes = json.dumps(PROVIDER.resolve_parameters(access, build_call(simulators, "rollback", "v1.1.0")).notes)
-    assert "API_KEY, NEW_CHECKOUT" in notes
+    assert "API_KEY and NEW_CHECKOUT" in notes
     assert "DATABASE_URL" in notes
     assert "simulated-key" not in notes
     assert simulators.journal(SLUG) == []
