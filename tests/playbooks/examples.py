@@ -136,5 +136,5 @@ checklists:
       - {id: tokens, text: Validate tokens, role: technical-lead, due_minutes: 60}
       - {text: Review, due_business_days: 3}
   - {title: First, when: before, items: [Breathe]}
-records: [The change log 20-03]
+records: [The change log]
 """
