@@ -69,6 +69,8 @@ nav:
       - respond/declare-an-incident.md
       - respond/post-an-update.md
       - respond/follow-an-incident.md
+      - respond/slack.md
+      - respond/false-alarm.md
       - respond/roll-back.md
       - respond/approve.md
       - respond/break-glass.md
@@ -121,6 +123,7 @@ nav:
           - administer/monitoring.md
           - administer/backup-and-restore.md
           - administer/upgrade.md
+          - administer/tokens.md
           - administer/rotate-keys.md
           - administer/export-evidence.md
           - administer/verify-the-audit-log.md
