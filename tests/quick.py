@@ -23,7 +23,11 @@ ESTIMATED_SECONDS_PER_TEST = 0.1
 DURATIONS_FILE = "tests/durations.json"
 # Where the tests are for files outside apps/NAME, templates/NAME and tests/NAME. The first match wins.
 TEST_DIRECTORIES = {
+    "rollback_portal/adapters": "tests/adapters",
     "rollback_portal/client": "tests/client",
+    "rollback_portal/runner": "tests/runners",
+    "rollback_portal/sdk": "tests/sdk",
+    "rollback_portal/simulators": "tests/simulators",
     "rollback_portal": "tests/instance",
     "bin": "tests/instance",
     "pipelines": "tests/client",
@@ -86,11 +90,7 @@ def priority(test_file: str, changed_paths: Sequence[str]) -> int:
     """Return 0 for a changed test file or one named after changed code, 1 for the rest of a changed app, else 2."""
     related = [path for path in changed_paths if directory_for(path) == directory_for(test_file)]
     # rollback_portal/adapters/vercel/provider.py matches test_vercel.py and test_vercel_builds.py.
-    names = {
-        PurePosixPath(PurePosixPath(path.replace("/adapters/", "/")).parts[2]).stem
-        for path in related
-        if path.startswith("apps/")
-    }
+    names = {PurePosixPath(parts[2]).stem for path in related if len(parts := PurePosixPath(path).parts) > 2}
     stem = f"{PurePosixPath(test_file).stem}_"
     if test_file in changed_paths or any(stem.startswith(f"test_{name}_") for name in names):
         return 0

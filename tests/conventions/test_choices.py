@@ -12,6 +12,7 @@ from pydantic import ValidationError
 
 from apps.demo.views import FaultForm
 from apps.portal.api.root import api
+from apps.portal.views.gallery import SampleForm
 from apps.web import rest_api
 from tests.openapi import omit_deprecated
 
@@ -85,7 +86,12 @@ def get_form_choices() -> dict[str, set[str]]:
         for name, field in getattr(form, "base_fields", {}).items():
             if isinstance(field, forms.ChoiceField) and not isinstance(field, forms.TypedChoiceField):
                 choices = {str(value) for value, _ in field.choices} - {""}
-                if choices and not choices <= {"yes", "no"} and form.__module__.startswith("apps."):
+                if (
+                    choices
+                    and not choices <= {"yes", "no"}
+                    and form.__module__.startswith("apps.")
+                    and form is not SampleForm
+                ):
                     choices_by_field[f"{form.__name__}.{name}"] = choices
     return choices_by_field
 

@@ -115,7 +115,7 @@ def test_changes_include_the_commits_of_a_branch_and_uncommitted_files(project: 
 
 
 def test_changed_provider_tests_run_before_other_providers() -> None:
-    files = ("providers/test_vercel_builds", "providers/test_neon", "drills/test_drills")
+    files = ("adapters/test_vercel_builds", "adapters/test_neon", "drills/test_drills")
     changed_paths = ["rollback_portal/adapters/vercel/provider.py"]
     # Lower runs first: the changed provider, then other providers, then other apps.
     assert [quick.priority(f"tests/{name}.py", changed_paths) for name in files] == [0, 1, 2]

@@ -36,6 +36,7 @@ LOCAL_IMPORT_MODULES = {
     "apps/core/icalendar.py": "icalendar is loaded only to write a calendar",
     "rollback_portal/sdk/shared/aws.py": "botocore is loaded only for organisations that use AWS",
     "rollback_portal/sdk/shared/google_cloud.py": "google-auth is loaded only for connections to Google Cloud",
+    "apps/rollbacks/management/commands/freeze.py": "the freeze takes effect before the planner loads",
     "apps/databases/models.py": "every process loads the models, but few need the SDK",
     "apps/portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after django.setup()",

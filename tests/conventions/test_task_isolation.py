@@ -21,7 +21,7 @@ LOOPS_AND_HANDLERS = (ast.For, ast.Try, ast.GeneratorExp, ast.ListComp, ast.SetC
 TASKS_WITHOUT_ITEMS = {"delete old chat submissions", "delete unconfirmed subscribers", "detect clock jumps"}
 # Functions that leave the isolation to the one that they call.
 DELEGATES = {
-    "anchor_audit_logs": "writer.write_due_anchors",
+    "anchor_audit_logs": "write_due_anchors",
     "deliver_due": "delivery.deliver",
     "deliver_pages": "delivery.deliver",
     "deliver_anchors": "webhooks.deliver_pending_anchors",

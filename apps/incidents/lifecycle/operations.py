@@ -2,140 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
-from typing import Any
-from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q
 
-from apps.accounts.models import Organisation, Person
+from apps.accounts.models import Person
 from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.core.ids import new_id
-from apps.core.locks import advisory_lock
 from apps.core.parsing.text import clean_multiline_text
-from apps.deployments.models import Deployment, Environment, Service, ServiceComponent
+from apps.deployments.models import Deployment
 from apps.deployments.services import require_active
 from apps.incidents import events
 from apps.incidents.causes import release_evidence
 from apps.incidents.follow_ups import next_step
 from apps.incidents.follow_ups.commitments import list_open_follow_ups, list_open_titles
 from apps.incidents.impact import environment_status, impact_history, recovery, scope
-from apps.incidents.impact.affected import mark_affected
-from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment, retain_on_resolution
-from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import format_value
 from apps.incidents.lifecycle.fields import (
     MAX_TEXT_LENGTH,
-    clean_affected_percent,
     clean_resolved_at,
-    clean_started_at,
-    clean_summary,
-    clean_title,
     format_reason_suffix,
     validate_period,
 )
-from apps.incidents.models import Client, Incident
-from apps.incidents.permissions import may_declare, may_lead, may_reassess, may_resolve
+from apps.incidents.models import Incident
+from apps.incidents.permissions import may_lead, may_reassess, may_resolve
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
-from apps.web import double_submit
 from rollback_portal.text import format_count, join_names
-
-
-@transaction.atomic
-def declare(
-    organisation: Organisation,
-    *,
-    by: Actor,
-    title: str,
-    severity: str,
-    service: Service,
-    environment: Environment,
-    summary: str = "",
-    started_at: datetime | None = None,
-    resolved_at: datetime | None = None,
-    externally_visible: bool = False,
-    affected_users_percent: float | None = None,
-    detected: bool = False,
-    privacy_at_risk: bool = False,
-    environments: Sequence[ImpactChange] = (),
-    components: Sequence[ServiceComponent] = (),
-    component_impacts: Mapping[UUID, str] | None = None,
-    clients: Sequence[Client] = (),
-    incident_id: UUID | None = None,
-) -> Incident:
-    """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
-
-    - `started_at` defaults to now.
-    - `resolved_at` records a past incident: it is created resolved, and no one is notified.
-    - `detected` means that monitoring declared it.
-    - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
-    - `incident_id` is the ID by which a rollback plan already refers to the incident.
-
-    Raises `ForbiddenError` or `InvalidInputError`.
-    """
-    may_declare(by, environment).raise_if_denied()
-    _validate_service_and_environment(organisation, service, environment)
-    if resolved_at and not started_at:
-        raise InvalidInputError("Enter the start time of an incident that has already ended.", field="started_at")
-    started_at = clean_started_at(started_at)
-    resolved_at = clean_resolved_at(resolved_at) if resolved_at else None
-    validate_period(started_at, resolved_at)
-    incident = Incident.objects.create(
-        id=incident_id or new_id(),
-        organisation=organisation,
-        number=_allocate_number(organisation),
-        title=clean_title(title),
-        severity=terms.parse_severity(organisation.pk, severity),
-        service=service,
-        environment=environment,
-        summary=clean_summary(summary),
-        state=IncidentState.RESOLVED if resolved_at else IncidentState.INVESTIGATING,
-        started_at=started_at,
-        resolved_at=resolved_at,
-        rto_minutes=service.rto_minutes if resolved_at else None,
-        externally_visible=externally_visible,
-        affected_users_percent=clean_affected_percent(affected_users_percent),
-        privacy_at_risk=privacy_at_risk,
-        declared_by_id=by.pk,
-        commander_id=by.pk,
-        detected=detected,
-    )
-    record_event(events.DECLARED, incident, by=by, incident=incident, severity=incident.severity, title=incident.title)
-    link_local_rollbacks(incident, [environment])  # adds rollbacks made outside the portal to the timeline
-    if environments:
-        set_impacts(incident, environments, by=by)
-        # These environments count as affected since `started_at`, so discard the record of their being added just now.
-        impact_history.save(incident, [], changed_at=None)
-    if components or clients:
-        mark_affected(incident, by=by, components=components, clients=clients, impacts=component_impacts)
-    if resolved_at:
-        record_event(events.RESOLVED, incident, by=by, incident=incident)
-        _record_end_time(incident, by=by)
-    return incident
-
-
-@transaction.atomic
-def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> Incident:
-    """Declare an incident from a form. An identical submission within seconds returns the same incident."""
-    window_start = double_submit.lock_submissions(by)
-    recent = Incident.objects.filter(declared_by=by, declared_at__gt=window_start)
-    duplicates = recent.filter(
-        environment=fields["environment"],
-        title=clean_title(fields["title"]),
-        severity=fields["severity"],
-        resolved_at=fields.get("resolved_at"),
-    )
-    if duplicate := duplicates.first():
-        return duplicate
-    return declare(organisation, by=by, **fields)
 
 
 @transaction.atomic
@@ -364,7 +263,7 @@ def resolve(
         record_event(events.RESOLVED_WHILE_FIRING, incident, by=by, incident=incident)
     record_event(events.RESOLVED, incident, by=by, incident=incident)
     if resolved_at:  # an explicit end time differs from the event's timestamp, so log it separately
-        _record_end_time(incident, by=by)
+        record_end_time(incident, by=by)
     return incident
 
 
@@ -452,7 +351,7 @@ def _record_breaches(incident: Incident, *, by: Actor) -> None:
             record_event(events.ENVIRONMENT_STILL_UNHEALTHY, environment, details, by=by, incident=incident)
 
 
-def _record_end_time(incident: Incident, *, by: Actor) -> None:
+def record_end_time(incident: Incident, *, by: Actor) -> None:
     """Log an end time that was entered, because it differs from the time of the resolution's event."""
     changes = f"the end time to {format_value(incident.resolved_at)}"
     record_event(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes=changes)
@@ -482,21 +381,3 @@ def _lock_active(incident: Incident) -> Incident:
     if incident.state == IncidentState.RESOLVED:
         raise ApplicationError("This incident is already resolved. Nothing was changed.", state=incident.state)
     return incident
-
-
-def _allocate_number(organisation: Organisation) -> int:
-    """Return the next incident number. A transaction-level advisory lock prevents duplicates and gaps."""
-    advisory_lock(f"incident-number:{organisation.pk}")
-    return get_next_number(organisation)
-
-
-def get_next_number(organisation: Organisation) -> int:
-    """Return the number that the next incident will get, without reserving it."""
-    numbers = Incident.objects.filter(organisation=organisation).order_by("-number").values_list("number", flat=True)
-    return (numbers.first() or 0) + 1
-
-
-def _validate_service_and_environment(organisation: Organisation, service: Service, environment: Environment) -> None:
-    if service.organisation_id != organisation.pk or environment.service_id != service.pk:
-        raise InvalidInputError("Service or environment not found.", field="environment", code="unknown_reference")
-    require_active(environment)
