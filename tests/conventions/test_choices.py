@@ -83,6 +83,7 @@ def get_form_choices() -> dict[str, set[str]]:
     assert get_resolver().url_patterns  # imports every view and form
     choices_by_field = {}
     for form in _iter_subclasses(forms.Form):
+        is_product_form = form.__module__.startswith("apps.") and form is not SampleForm
         for name, field in getattr(form, "base_fields", {}).items():
             if isinstance(field, forms.ChoiceField) and not isinstance(field, forms.TypedChoiceField):
                 choices = {str(value) for value, _ in field.choices} - {""}
