@@ -377,6 +377,7 @@ LOGGING = {
     "root": {"handlers": ["stderr"], "level": env.get_str("LOG_LEVEL", "WARNING")},
     "loggers": {
         "apps": {"level": env.get_str("LOG_LEVEL", "INFO")},
+        "rollback_portal.adapters": {"level": env.get_str("LOG_LEVEL", "INFO")},
         "django.request": {"filters": ["readiness"]},
         "uvicorn.error": {"handlers": ["stderr"], "propagate": False},  # all server logs, not only errors
     },

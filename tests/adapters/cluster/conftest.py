@@ -6,12 +6,10 @@ import itertools
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from rollback_portal.adapters import kubernetes
 from rollback_portal.adapters.kubernetes.provider import Kubernetes
 from rollback_portal.adapters.kubernetes.workloads import resources, rollout
 from rollback_portal.instance.terminal import LauncherError
@@ -30,7 +28,6 @@ from tests.adapters.cluster.kubelet import MERGE_PATCH, Kubelet
 from tests.instance.watching import eventually
 
 GOOD_IMAGE, BAD_IMAGE = "registry.example/shop/web:2.30.4", "registry.example/shop/web:2.31.0"
-README = Path(kubernetes.__file__).with_name("README.md")
 NAMESPACE_COUNTER = itertools.count(1)
 
 
