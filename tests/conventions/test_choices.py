@@ -87,12 +87,7 @@ def get_form_choices() -> dict[str, set[str]]:
         for name, field in getattr(form, "base_fields", {}).items():
             if isinstance(field, forms.ChoiceField) and not isinstance(field, forms.TypedChoiceField):
                 choices = {str(value) for value, _ in field.choices} - {""}
-                if (
-                    choices
-                    and not choices <= {"yes", "no"}
-                    and form.__module__.startswith("apps.")
-                    and form is not SampleForm
-                ):
+                if choices and not choices <= {"yes", "no"} and is_product_form:
                     choices_by_field[f"{form.__name__}.{name}"] = choices
     return choices_by_field
 
