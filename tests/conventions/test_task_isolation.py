@@ -24,7 +24,7 @@ DELEGATES = {
     "anchor_audit_logs": "write_due_anchors",
     "deliver_due": "delivery.deliver",
     "deliver_pages": "delivery.deliver",
-    "deliver_anchors": "webhooks.deliver_pending_anchors",
+    "deliver_anchors": "deliver_pending_anchors",
     "probe_due_environments": "_probe_environments",
     "run_due_probes": "_start_due_rounds",
     "run_if_due": "verify_all",

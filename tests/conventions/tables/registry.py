@@ -9,6 +9,7 @@ from tests.conventions.tables import (
     playbooks,
     providers,
     recognised_commands,
+    roles,
     sdk,
     settings,
 )
@@ -22,6 +23,7 @@ GENERATED_TABLES = (
     *playbooks.TABLES,
     *providers.TABLES,
     *recognised_commands.TABLES,
+    *roles.TABLES,
     *sdk.TABLES,
     *settings.TABLES,
 )

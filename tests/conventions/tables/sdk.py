@@ -23,7 +23,8 @@ def build_example_listing(name: str, language: str) -> str:
 def iter_method_rows(protocol: type) -> Iterator[tuple[str, str, str]]:
     for name, method in vars(protocol).items():
         if inspect.isfunction(method) and not name.startswith("_") and name not in compat.METHODS:
-            _self, *parameters = inspect.signature(method).parameters
+            # Unwrapped, because importing a module of version 0.1.0 makes methods report their old parameters.
+            _self, *parameters = inspect.signature(inspect.unwrap(method)).parameters
             contract = " ".join((method.__doc__ or "").split())
             yield (f"`{protocol.__name__}`", f"`{name}({', '.join(parameters)})`", contract)
 

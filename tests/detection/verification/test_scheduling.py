@@ -94,7 +94,7 @@ def test_failure_is_not_stored_if_the_host_already_serves_a_newer_release(team, 
     release = team.deploy("v1")
     team.run(release, 30)
     team.site.status = 500
-    monkeypatch.setattr(polling.host_polling, "poll_now", lambda environment: team.deploy("v2"))
+    monkeypatch.setattr(polling.host_polling, "poll_host_now", lambda environment: team.deploy("v2"))
 
     assert team.run(release, 60).state == "inconclusive"
 
