@@ -281,7 +281,7 @@ def test_row_42_only_guarded_modules_open_connections() -> None:
     provider_modules = {
         name: tree
         for name, tree in parse_modules().items()
-        if name.startswith(("apps/providers/", "apps/checks/", "rollback_portal/sdk/")) and "/simulat" not in name
+        if name.startswith(("apps/providers/", "apps/checks/", "rollback_portal/adapters/", "rollback_portal/sdk/"))
     }
     violations = {
         f"{name}: {module_name}"

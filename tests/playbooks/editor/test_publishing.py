@@ -88,7 +88,10 @@ def test_concurrent_edit_keeps_description_and_publishes_nothing(published: Revi
 def test_source_document_states_what_the_import_left_open(
     rae: Person, report: dict[str, Any], expected_texts: list[str]
 ) -> None:
-    import_report = {"lines": [{"became": "person"}, {"became": "kept"}], "left_out": [], **report}
+    lines = [
+        {"line": line, "became": outcome, "text": "", "draft": ""} for line, outcome in ((1, "person"), (2, "kept"))
+    ]
+    import_report = {"lines": lines, "left_out": [], **report}
     document = Document.objects.create(organisation=rae.organisation, name="a.md", import_report=import_report)
     lifecycle.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK, document=document)
     for path in ("draft/", "revisions/1/"):
