@@ -30,7 +30,7 @@ def secure_site(tmp_path, monkeypatch):
 
 @pytest.fixture
 def environment(site, monkeypatch):
-    for module in ("checks.url_checks", "health.served_version"):
+    for module in ("checks.url_checks", "health.probes.served_version"):
         monkeypatch.setattr(f"apps.{module}.find_probe_route", lambda environment: None)
     return Environment(public_url=f"http://shop.test:{site.server_port}")
 

@@ -38,7 +38,7 @@ EXEMPT_TEXT = {
     "rollback_portal/adapters/vercel/variable_restore.py": "Put back by the rollback portal",
 }
 # Migrations and simulators are not user-facing; imported documents keep their authors' wording.
-EXCLUDED_PATHS_RE = re.compile(r"/migrations/|/simulat|^apps/playbooks/documents/|^apps/demo/")
+EXCLUDED_PATHS_RE = re.compile(r"/migrations/|/simulat|^apps/runbook_import/(text|outline|extraction)/|^apps/demo/")
 
 
 def iter_user_facing_text() -> Iterator[tuple[str, str]]:

@@ -63,8 +63,8 @@ def test_unusable_data_dir_fails_with_one_line_error(tmp_path: Path) -> None:
 
 def test_neither_django_nor_a_database_is_needed() -> None:
     script = (
-        "import sys; from rollback_portal.simulators import registry; registry.load_simulators();"
-        "from rollback_portal.simulators import server;"
+        "import sys; from rollback_portal.simulators.server import registry; registry.load_simulators();"
+        "from rollback_portal.simulators.server import listeners;"
         "print(sorted(name for name in ('django', 'psycopg', 'celery', 'httpx') if name in sys.modules))"
     )
     process = subprocess.run(
