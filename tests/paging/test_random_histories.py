@@ -149,7 +149,8 @@ def assert_paged_once(move_count):
     for message in mail.outbox:
         notification_id = message.extra_headers["Message-ID"].strip("<").partition("@")[0]
         repeat = tuple(re.findall(r"This is repeat (\d)", message.body))
-        message_ids[message.to[0], page_by_notification[notification_id], repeat].add(notification_id)
+        if page := page_by_notification[notification_id]:  # the other emails announce an incident's outcome
+            message_ids[message.to[0], page, repeat].add(notification_id)
     assert all(len(ids) == 1 for ids in message_ids.values())
 
 

@@ -260,7 +260,7 @@ def test_one_operator_retries_an_interrupted_switch(project, team, monkeypatch):
         run = team.run_rollback("v1")
     eventually(lambda: has_reached("needs_operator"))
     assert Rollback.objects.get().steps.get().attempts.count() == 1, "it is never retried automatically"
-    verdict = Attempt.objects.get().verdict
+    verdict = Attempt.objects.get().reconciliation_message
     assert "web uses shop:v2" in verdict
     assert "already names v1" in verdict
 
