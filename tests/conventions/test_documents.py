@@ -206,10 +206,14 @@ def _iter_schema_fields(node: object) -> Iterator[str]:
 
 
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_playbook_reference(), re.DOTALL)
-HOW_TO_EXAMPLES = re.findall(r"```yaml\n(.*?) *```", read_document("configure/write-a-playbook.md"), re.DOTALL)
+GUIDE_EXAMPLES = [
+    example
+    for guide in ("configure/write-a-playbook.md", "respond/other-fixes.md")
+    for example in re.findall(r"```yaml\n(.*?) *```", read_document(guide), re.DOTALL)
+]
 
 
-@pytest.mark.parametrize("text", [*EXAMPLES, *HOW_TO_EXAMPLES], ids=["minimal", "full", "how-to"])
+@pytest.mark.parametrize("text", [*EXAMPLES, *GUIDE_EXAMPLES], ids=["minimal", "full", "guide", "flags"])
 def test_example_playbooks_parse(text: str) -> None:
     definition = parser.parse(text)
     assert definition.steps
