@@ -88,10 +88,15 @@ def measure_row(name: str, measure: Callable[[], Timing], rounds: int, run_check
     """Alternate between the unit and the measurement, and return a table row."""
     samples = [(run_check(), measure()) for _ in range(rounds)]
     unit_seconds = median(unit for unit, _ in samples)
+    wall_seconds = median(timing.wall_seconds for _, timing in samples)
+    cpu_seconds = median(timing.cpu_seconds for _, timing in samples)
     wall_units = median(timing.wall_seconds / unit for unit, timing in samples)
     cpu_units = median(timing.cpu_seconds / unit for unit, timing in samples)
     target = TARGET_UNITS.get(name, "None")
-    return f"| {name} | {wall_units:.3g} | {cpu_units:.3g} | {target} | {unit_seconds:.2f} | {os.getloadavg()[0]:.1f} |"
+    return (
+        f"| {name} | {wall_seconds:.3g} | {cpu_seconds:.3g} | {wall_units:.3g} | {cpu_units:.3g} | {target} "
+        f"| {unit_seconds:.2f} | {os.getloadavg()[0]:.1f} |"
+    )
 
 
 def measure_first_start(run_check: Callable[[], float]) -> Iterator[str]:
@@ -121,7 +126,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.startup", description=__doc__)
     parser.add_argument("--only", choices=BENCHMARKS, help="run one benchmark")
     only = parser.parse_args().only
-    print("| Measure | Elapsed (units) | CPU (units) | Target (units) | Unit (s) | Load |\n|---|---|---|---|---|---|")
+    print("| Measure | Elapsed (s) | CPU (s) | Elapsed (units) | CPU (units) | Target (units) | Unit (s) | Load |")
+    print("|---|---|---|---|---|---|---|---|")
     with empty_project() as run_check:
         for name in [only] if only else BENCHMARKS:
             for row in BENCHMARKS[name](run_check):
