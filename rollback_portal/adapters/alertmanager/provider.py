@@ -27,6 +27,7 @@ class Alertmanager(ReadOnlyProvider):
     )
     hook = AlertmanagerWebhookScheme(event=("status",))
     address_required = False  # an unreachable instance can still send alerts
+    address_example = "https://alertmanager.example.com"
     roles = ("metrics",)
     support = "https://prometheus.io/community/"
 

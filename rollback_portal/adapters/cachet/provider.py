@@ -45,6 +45,7 @@ class Cachet(StatusPageProvider):
     slug = "cachet"
     name = "Cachet"
     default_base_url = API.default_base_url
+    address_example = "https://status.example.com"
     credentials = (
         Field(
             "token",

@@ -17,6 +17,7 @@ class Grafana(ReadOnlyProvider):
     credentials = (WEBHOOK_SECRET,)
     hook = GrafanaHook()
     address_required = False  # an unreachable instance can still send webhooks
+    address_example = "https://grafana.example.com"
     roles = ("metrics",)
     support = "https://grafana.com/help/"
 

@@ -113,6 +113,7 @@ class HttpRequest(Provider):
 
     slug = "http"
     name = "HTTP"
+    address_example = "https://api.example.com"
     credentials = (
         Field(
             "headers",

@@ -46,6 +46,7 @@ class Jira(Provider):
 
     slug = "jira"
     name = "Jira"
+    address_example = "https://example.atlassian.net"
     settings = (
         Field("project", "Project", help="The project key, such as PP for issue PP-12.", placeholder="PP"),
         Field(

@@ -98,6 +98,7 @@ class Kubernetes(Provider):
     slug = "kubernetes"
     name = "Kubernetes"
     address_required = False  # detected when running in a cluster
+    address_example = "https://kubernetes.example.com:6443"
     settings = (
         Field("namespace", "Namespace", help="The namespace that contains the workload.", placeholder="shop"),
         Field(

@@ -38,6 +38,7 @@ class Lighthouse(ReadOnlyProvider):
     slug = "lighthouse"
     name = "Lighthouse CI"
     default_base_url = API.default_base_url
+    address_example = "https://lighthouse.example.com"
     settings = (
         Field("project", "Project", help="The project slug (from its URL) or ID.", placeholder="portal"),
         Field("branch", "Branch", required=False, help="The branch to check. Defaults to the project's base branch."),

@@ -35,6 +35,7 @@ class Prometheus(ReadOnlyProvider):
 
     slug = "prometheus"
     name = "Prometheus"
+    address_example = "https://prometheus.example.com"
     settings = (
         Field(
             "requests_metric", "Request counter metric", required=False, placeholder=expressions.DEFAULT_REQUESTS_METRIC

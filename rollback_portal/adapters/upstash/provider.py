@@ -106,6 +106,7 @@ class Upstash(Provider):
 
     slug = "upstash"
     name = "Upstash"
+    address_example = "https://example-12345.upstash.io"
     settings = (
         Field("database_id", "Database ID", required=False, help="Used for backups. Detected from the token if empty."),
     )

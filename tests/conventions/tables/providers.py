@@ -11,6 +11,7 @@ from operator import attrgetter
 
 from apps.providers.registry import BUILT_IN_PROVIDERS, ROLE_LABELS, get_provider
 from rollback_portal.sdk import Action, Check, Field, Parameter, Provider
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 from tests.conventions.sources import ROOT
 from tests.conventions.tables.markdown import GeneratedTable, format_code_list, format_table
 
@@ -56,14 +57,17 @@ def build_base_url_row(provider: Provider) -> tuple[str, ...]:
 
 def build_field_row(field: Field) -> tuple[str, ...]:
     """Return the row of a setting or credential. Its permissions are left to the README's setup steps."""
-    required = "without a runner" if field.local_only else "yes"
+    if field.required:
+        required = "without a runner" if field.local_only else "yes"
+    else:
+        required = "for webhooks" if field.name == WEBHOOK_SECRET.name else "no"
     description = join_sentences(
         field.help,
         f"One of {format_code_list(field.choices)}" if field.choices else "",
         f"Example: `{field.placeholder}`" if field.placeholder and not field.choices else "",
         f"Source: {field.source}" if field.source else "",
     )
-    return (f"`{field.alias or field.name}`", field.label, required if field.required else "no", description)
+    return (f"`{field.alias or field.name}`", field.label, required, description)
 
 
 def build_field_tables(provider: Provider) -> list[str]:
