@@ -25,23 +25,23 @@ class ConfirmOwnershipForm(forms.Form):
 
 
 @require_http_methods(["GET", "POST"])
-def link_chat_account(request: Request, word: str) -> HttpResponse:
-    """Confirm that a chat account belongs to the user, and link it. `word` is the link token from the URL."""
+def link_chat_account(request: Request, token: str) -> HttpResponse:
+    """Confirm that a chat account belongs to the user, and link it."""
     require_recent_sign_in(request, next_url=request.path, save_form=False)
-    token = accounts.parse_link_token(word, request.organisation.pk)
-    profile = accounts.fetch_profile(token)
+    link_token = accounts.parse_link_token(token, request.organisation.pk)
+    profile = accounts.fetch_profile(link_token)
     email_matches = False
     if profile and profile.email:
         email_matches = profile.email.casefold() == request.person.email.casefold()
     # A matching email address is enough. Otherwise the user must tick a box to confirm that they own the account.
     form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
     if request.method == "POST" and (email_matches or form.is_valid()):
-        chat_account = accounts.link_account(token, by=request.person)
+        chat_account = accounts.link_account(link_token, by=request.person)
         messages.success(
             request, f"{chat_account.connection_name} account {chat_account.name} is now linked to your profile."
         )
         return redirect(f"{reverse('people:profile')}#chat-accounts")
-    context = {"link_token": token, "profile": profile, "email_matches": email_matches, "form": form}
+    context = {"link_token": link_token, "profile": profile, "email_matches": email_matches, "form": form}
     return render(request, "chat/link_chat.html", context, status=422 if form.errors else 200)
 
 

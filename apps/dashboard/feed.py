@@ -144,7 +144,7 @@ def _fold_rollbacks(rollbacks: Sequence[RollbackGroup | Rollback]) -> list[Fold]
 
 def _fold_notifications(events: EventQuerySet, listed_events: Sequence[Event]) -> list[Fold]:
     """Collapse each run of notification deliveries between two listed events into one “N notifications sent” row."""
-    boundaries = sorted(event.seq or 0 for event in listed_events)  # `seq` is an event's position in the audit log
+    boundaries = sorted(event.seq or 0 for event in listed_events)
     boundary_array = Cast(Value(boundaries), ArrayField(BigIntegerField()))
     # Postgres's `width_bucket` works like `bisect`, so deliveries between the same two events get the same number.
     batch_number = Func(F("seq"), boundary_array, function="width_bucket", output_field=IntegerField())

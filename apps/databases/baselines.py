@@ -126,7 +126,7 @@ def _get_live_state(period: LivePeriod, reading: SchemaReading) -> LiveState:
     newer_deployments = environment.deployments.filter(is_deployed_later | is_rolling_out, ~is_same_code)
     newer_deployments = newer_deployments.exclude(confirmed=False)  # the hosting provider does not list those
 
-    # `good` is None until the release is marked good or bad. A good mark overrides a failed verification.
+    # A good mark overrides a failed verification.
     has_failed = live.has_failed_verification and not live.good
     return LiveState(
         age=reading.started_at - first_live_at,

@@ -229,9 +229,9 @@ def revoke_calendar(request: Request, pk: UUID) -> HttpResponse:
 
 @login_not_required
 @require_GET
-def ics_feed(request: HttpRequest, word: str) -> HttpResponse:
-    """Serve the iCalendar feed without sign-in. `word` is the signed token from the feed's URL."""
-    calendar = calendar_feed.get_by_token(word)
+def ics_feed(request: HttpRequest, token: str) -> HttpResponse:
+    """Serve the iCalendar feed without sign-in."""
+    calendar = calendar_feed.get_by_token(token)
     ics = calendar_feed.render_ics(calendar, timezone.now())
     headers = {"Cache-Control": "private, max-age=900", "X-Robots-Tag": "noindex, nofollow"}
     return HttpResponse(ics, content_type="text/calendar; charset=utf-8", headers=headers)

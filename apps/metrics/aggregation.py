@@ -340,7 +340,7 @@ def _filter_by_selection(rows: QuerySet[Row], selection: Selection) -> QuerySet[
     if selection.service:
         rows = rows.filter(service__slug__or_former=selection.service)
     is_non_production = non_production_filter("environment__")
-    if selection.practice:  # selects non-production environments instead of production
+    if selection.is_non_production:
         return rows.filter(is_non_production)
     return rows.exclude(is_non_production)
 

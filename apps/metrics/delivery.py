@@ -118,8 +118,7 @@ class Failure:
 
 def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
     """Return the metrics of each service with a visible production environment, most deployments first."""
-    selects_non_production = selection.practice
-    if selects_non_production:
+    if selection.is_non_production:
         return []
     # Load the IDs instead of nesting subqueries, which Postgres repeats for every row when its statistics are stale.
     environment_ids = []

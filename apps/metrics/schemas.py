@@ -107,7 +107,7 @@ class MetricsResponse(ResponseSchema):
         return cls(
             since=report.selection.since,
             until=report.selection.until,
-            practice=report.selection.practice,
+            practice=report.selection.is_non_production,
             summary=report.verdict,
             metrics=[OverallMetricValue.from_result(result) for result in report.overall],
             by=grouping,

@@ -30,16 +30,13 @@ class TimeRange(NamedTuple):
 
 @dataclass(frozen=True)
 class Selection:
-    """Selects the incidents declared from `since` to `until` inclusive, limited by `visibility`.
-
-    `practice` selects non-production environments instead of production.
-    """
+    """Selects the incidents declared from `since` to `until` inclusive, limited by `visibility`."""
 
     organisation: Organisation
     visibility: Visibility
     since: date
     until: date
-    practice: bool = False
+    is_non_production: bool = False
     service: str = ""
     severity: str = ""
     playbook: str = ""
@@ -82,7 +79,7 @@ def build_selection(organisation: Organisation, visibility: Visibility, params: 
     today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
     since, until = resolve_period(params.get("since"), params.get("until"), today)
     is_non_production = params.get("of") == PRACTICE  # the "of" parameter selects the kind of environment
-    return Selection(organisation, visibility, since, until, practice=is_non_production, **filters)
+    return Selection(organisation, visibility, since, until, is_non_production=is_non_production, **filters)
 
 
 class Period(NamedTuple):

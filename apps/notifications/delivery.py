@@ -152,7 +152,7 @@ def _send_once(lease: Lease[Notification], method: SendMethod, policy: DeliveryP
         permit=renew_lease,  # called just before sending, as the lookup may outlast the lease
         run_started_at=notification.created_at,
     )
-    may_have_been_sent = notification.attempts > 1 and not notification.unsent
+    may_have_been_sent = notification.attempts > 1 and not notification.is_known_unsent
     if may_have_been_sent and method.find_existing:
         observation = method.find_existing(attempt)
         if observation.state is ObservedState.DESIRED:  # the message is already there
@@ -183,9 +183,9 @@ def _save_outcome(policy: DeliveryPolicy, attempt: Delivery, result: AttemptResu
     if notification is None:
         return False
 
-    # `unsent` is True only if every attempt definitely failed to send, so a retry need not check for a duplicate.
-    earlier_attempts_unsent = attempt.lease.row.attempts == 1 or attempt.lease.row.unsent
-    notification.unsent = earlier_attempts_unsent and outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
+    earlier_attempts_unsent = attempt.lease.row.attempts == 1 or attempt.lease.row.is_known_unsent
+    this_attempt_unsent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
+    notification.is_known_unsent = earlier_attempts_unsent and this_attempt_unsent
     notification.last_error = "" if succeeded else outcome.message[:MAX_ERROR_LENGTH]
     notification.next_attempt_at = None
     if succeeded:

@@ -111,10 +111,10 @@ def claim(candidate: Candidate) -> leases.Lease[Notification] | None:
     if lease:
         notification = lease.row
         if notification.state == "sending":  # a worker crashed, possibly after sending it
-            notification.unsent = False
+            notification.is_known_unsent = False
         notification.state = "sending"
         notification.attempts += 1
-        notification.save(update_fields=["state", "unsent", "attempts"])
+        notification.save(update_fields=["state", "is_known_unsent", "attempts"])
     return lease
 
 

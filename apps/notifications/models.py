@@ -125,7 +125,8 @@ class Notification(OrganisationRow):
     mentions = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # chat mentions
     state = models.CharField(max_length=12, default="waiting")
     attempts = models.PositiveSmallIntegerField(default=0)
-    unsent = models.BooleanField(default=False, db_default=False)  # no attempt so far can have been delivered
+    # Every attempt so far definitely failed, so a retry need not check for a duplicate.
+    is_known_unsent = models.BooleanField(default=False, db_default=False, db_column="unsent")
     next_attempt_at = models.DateTimeField(null=True)
     last_error = models.CharField(max_length=500, blank=True)
     created_at = models.DateTimeField(auto_now_add=True)

@@ -67,9 +67,8 @@ def get_phone_method(provider: Provider, notification: Notification, text: str, 
 
     An unconfirmed delivery is retried up to a limit, because a duplicate is better than a missed alert.
     """
-    may_have_been_sent = not notification.unsent  # `unsent`: every earlier attempt is known to have failed
     is_over_limit = notification.attempts > MAX_PHONE_ATTEMPTS  # the count includes the current attempt
-    if is_over_limit and may_have_been_sent:
+    if is_over_limit and not notification.is_known_unsent:
         return reject(
             f"{notification.required_connection.name} did not confirm delivery after two attempts "
             "and will not be retried."

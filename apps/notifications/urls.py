@@ -7,5 +7,5 @@ from apps.notifications import views
 app_name = "notifications"
 urlpatterns = [
     path("messages/<uuid:pk>/", views.open_notice, name="message"),
-    path("messages/receipts/<str:word>", views.record_receipt, name="create_receipt"),
+    path("messages/receipts/<str:token>", views.record_receipt, name="create_receipt"),
 ]

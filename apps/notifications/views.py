@@ -29,7 +29,7 @@ def open_notice(request: Request, pk: UUID) -> HttpResponse:
 @csrf_exempt  # service workers have no CSRF token; the signed URL authenticates them
 @login_not_required
 @require_POST
-def record_receipt(request: HttpRequest, word: str) -> HttpResponse:
-    """Record that a device has displayed a notification. `word` is the signed token from the URL."""
-    personal_notices.mark_shown(word)
+def record_receipt(request: HttpRequest, token: str) -> HttpResponse:
+    """Record that a device has displayed a notification."""
+    personal_notices.mark_shown(token)
     return HttpResponse(status=204)

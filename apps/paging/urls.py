@@ -7,6 +7,6 @@ from apps.paging import views
 app_name = "paging"
 urlpatterns = [
     path("pages/<uuid:pk>/acknowledgement/", views.acknowledge_page, name="acknowledge_page"),
-    path("ack/<str:word>", views.page_link, name="page_link"),
-    path("ack/<str:word>/keypress", views.page_keypress, name="page_keypress"),
+    path("ack/<str:token>", views.page_link, name="page_link"),
+    path("ack/<str:token>/keypress", views.page_keypress, name="page_keypress"),
 ]

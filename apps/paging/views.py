@@ -48,13 +48,13 @@ def acknowledge_page(request: Request, pk: UUID) -> HttpResponse:
 @csrf_exempt  # the secret link authenticates the request, not a cookie
 @login_not_required
 @require_http_methods(["GET", "POST"])
-def page_link(request: HttpRequest, word: str) -> HttpResponse:
+def page_link(request: HttpRequest, token: str) -> HttpResponse:
     """Show a page to its recipient. Only a POST acknowledges it, because mail scanners open links."""
-    link = _open_link(word)
+    link = _open_link(token)
     page = link.page
     if request.method == "POST":
         lifecycle.acknowledge(page, by=link.recipient)
-        return redirect("paging:page_link", word)
+        return redirect("paging:page_link", token)
     context = {
         "page": page,
         "recipient": link.recipient,
@@ -67,9 +67,9 @@ def page_link(request: HttpRequest, word: str) -> HttpResponse:
 @csrf_exempt
 @login_not_required
 @require_POST
-def page_keypress(request: HttpRequest, word: str) -> HttpResponse:
+def page_keypress(request: HttpRequest, token: str) -> HttpResponse:
     """Acknowledge the page if the recipient of the call pressed 1, and return the spoken reply as TwiML."""
-    link = _open_link(word)
+    link = _open_link(token)
     reply = "The page was not acknowledged."
     if KeypressForm(request.POST).is_valid():
         page = lifecycle.acknowledge(link.page, by=link.recipient)

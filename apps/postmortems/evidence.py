@@ -56,7 +56,6 @@ def _iter_files(incident: Incident) -> Iterator[BundleFile]:
     """Yield the files of the evidence bundle, which `README_TEMPLATE` describes."""
     organisation = incident.organisation
     readme = README_TEMPLATE.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
-    # `seq` is the event's position in the audit log's hash chain.
     events = IncidentHistory(incident).events.filter(seq__isnull=False)
     updates = (
         Update.objects.filter(build_incident_filter(incident.pk))

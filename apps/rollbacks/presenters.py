@@ -103,7 +103,7 @@ class SharedItem(Generic[T]):
         return f"{self.value}{self.suffix}"
 
 
-def collect(
+def group_by_value(
     members: Sequence[MemberT],
     list_values: Callable[[MemberT], Iterable[T]],
     key: Callable[[T], Hashable] = repr,
@@ -149,7 +149,9 @@ class PlanReview:
 
     @cached_property
     def findings(self) -> list[ReviewFinding]:
-        items = collect(self.members, lambda member: member.findings, key=lambda row: (row["level"], row["text"]))
+        items = group_by_value(
+            self.members, lambda member: member.findings, key=lambda row: (row["level"], row["text"])
+        )
         return [
             ReviewFinding(
                 FINDING_MARKS.get(item.value["level"], "unknown"),
@@ -179,15 +181,15 @@ class PlanReview:
 
     @property
     def precautions(self) -> list[str]:
-        return [item.text for item in collect(self.members, lambda member: member.definition.preconditions)]
+        return [item.text for item in group_by_value(self.members, lambda member: member.definition.preconditions)]
 
     @property
     def code_changes(self) -> list[SharedItem[Member]]:
         """One member for each pair of commits between which a service is switched."""
-        return collect(self.members, lambda member: [member] if _get_code_key(member) else [], key=_get_code_key)
+        return group_by_value(self.members, lambda member: [member] if _get_code_key(member) else [], key=_get_code_key)
 
     def _collect(self, list_values: Callable[[PlanDocument], Iterable[T]]) -> list[SharedItem[T]]:
-        return collect(self.members, lambda member: list_values(member.plan) if member.plan else ())
+        return group_by_value(self.members, lambda member: list_values(member.plan) if member.plan else ())
 
 
 def _get_code_key(member: Member) -> Hashable:

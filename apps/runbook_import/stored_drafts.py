@@ -253,7 +253,6 @@ def _write_draft(document: Document, revision: Revision | None, definition: Defi
             document.organisation, by=by, content=to_yaml(definition), document=document
         )
     else:
-        # `edits` is the revision's edit count, used as an optimistic lock.
         revision = playbook_lifecycle.revise(revision, by=by, content=to_yaml(definition), edits=revision.edits)
     # The playbook row may have been created for an earlier draft. Until it is published, make it follow this one.
     unpublished_playbook = Playbook.objects.filter(pk=revision.playbook_id, published=None)

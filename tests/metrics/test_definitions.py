@@ -141,9 +141,9 @@ def test_non_production_incidents_are_counted_separately(history):
     staging = lifecycle.create_environment(history.environment.service, by=SYSTEM, name="staging", kind="staging")
     history.incident(MAY, noticed=3)
     history.for_environment(staging).incident(MAY, noticed=7)
-    # "notice" is (median minutes to detect, number of cases); `practice` selects non-production incidents.
+    # "notice" is (median minutes to detect, number of cases).
     assert summarise(build_report(build_filter(history)).overall)["notice"] == (3, 1)
-    assert summarise(build_report(build_filter(history, practice=True)).overall)["notice"] == (7, 1)
+    assert summarise(build_report(build_filter(history, is_non_production=True)).overall)["notice"] == (7, 1)
 
 
 def test_report_can_be_filtered_and_grouped(history):

@@ -23,7 +23,10 @@ def test_inline_markup_is_rendered_and_html_is_not(layout):
 
 def test_only_a_leading_checkbox_is_removed():
     (element,) = parse_instructions("- [x] Done\n- Set [x] to 1")
-    assert [(entry.box, entry.runs[0].text) for entry in element.entries] == [(True, "Done"), (False, "Set [x] to 1")]
+    assert [(entry.has_checkbox, entry.runs[0].text) for entry in element.entries] == [
+        (True, "Done"),
+        (False, "Set [x] to 1"),
+    ]
 
 
 def test_printout_has_sections_but_no_title_or_source():

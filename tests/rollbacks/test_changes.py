@@ -65,7 +65,7 @@ def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, fai
     assert "was last seen on v2.31.0" in page
     context = response.context
     assert failed.steps.get(position=2).message not in context["failure"].lines
-    assert context["steps"][2]["word"] == "Not run"
+    assert context["steps"][2]["status_label"] == "Not run"
     assert context["steps"][1]["mark"] == "failed"
 
 

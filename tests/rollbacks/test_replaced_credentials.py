@@ -40,7 +40,7 @@ def test_run_stops_before_sending_and_names_who_replaced_credentials(
     with pytest.raises(ForbiddenError):
         requests.retry(blocked_rollback, 1, by=scenario.mallory, reason="")
     choices = list_options(blocked_rollback, blocked_rollback.steps.get(), ines)
-    assert "You replaced" in next(choice.why_not for choice in choices if choice.name == "retry")
+    assert "You replaced" in next(choice.unavailable_reason for choice in choices if choice.name == "retry")
 
 
 def test_replaced_credentials_do_not_trigger_fallback_playbook(blocked_rollback: Rollback) -> None:

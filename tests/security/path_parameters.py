@@ -139,7 +139,7 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
     (r"/api/v1/rollbacks/", "id", "rollback"),
 ]
 # Parameters that identify no tenant's object: link secrets, example pages, email keys.
-UNOWNED_PARAMETERS = {"secret", "uidb36", "key", "page", "word", "resource_path"}
+UNOWNED_PARAMETERS = {"secret", "uidb36", "key", "page", "token", "resource_path"}
 # Identical in every organisation, so they cannot refer to a foreign object.
 SHARED_KINDS = {"provider", "role", "part", "duty", "severity", "measure", "picker"}
 

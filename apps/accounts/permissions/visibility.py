@@ -159,7 +159,6 @@ def _get_parent_services(environments: IdSet) -> IdSet:
 def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") -> Q:
     """Return the filter for visible rows of `model`. `prefix` is the lookup path from the queried model to it."""
     if model._meta.label_lower == SERVICE_LABEL:
-        # `parent_services` are the services that own the visible environments.
         return _prefixed_q(prefix, pk__in=visibility.services | visibility.parent_services)
     if model._meta.label_lower == ENVIRONMENT_LABEL:
         in_visible_service = _prefixed_q(prefix, service__in=visibility.services)
@@ -204,7 +203,6 @@ def _build_scope_filter(scope_fields: list[str], visibility: Visibility, prefix:
     """Return the filter for rows whose service or environment is visible.
 
     `scope_fields` lists which of these two columns the model has, and `prefix` is the lookup path to the model.
-    `visibility.parent_services` are the services that own the visible environments.
     """
     if scope_fields == ["service"]:
         return _prefixed_q(prefix, service__in=visibility.services | visibility.parent_services)

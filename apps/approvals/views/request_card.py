@@ -158,14 +158,14 @@ def _build_unvoted_row(
 ) -> dict[str, object]:
     """Return the approval card's row for a required vote that has not been cast. `roles` may cast it.
 
-    The template shows `name` as the heading, `role` as its caption and `word` as the status.
+    The template shows `name` as the heading and `role` as its caption.
     """
     role_label = join_role_names(roles, names_by_role, "or") or "Any approver"
     if len(roles) > MAX_LISTED_ROLES:
         role_label = f"any of {len(roles)} roles"
     if approval_request.state != ApprovalState.OPEN:
         status_label = "Bypassed" if approval_request.break_glass_id else "No response"
-        return {"state": "cannot", "name": role_label, "role": "no decision submitted", "word": status_label}
+        return {"state": "cannot", "name": role_label, "role": "no decision submitted", "status_label": status_label}
 
     if roles and not holder_names and not backup_names:  # the role can have ineligible members, such as the requester
         return {"state": "waiting", "name": "No eligible member", "role": role_label}

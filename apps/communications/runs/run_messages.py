@@ -65,8 +65,7 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
         lines.append(f"“{toggle.name}” is on. {impact}".strip())
 
     operator_options = list_options(run, failure.step, None)  # no user, so permissions are not checked
-    # `why_not` is the reason that an option is disabled.
-    available_options = [option.label for option in operator_options if not option.why_not]
+    available_options = [option.label for option in operator_options if not option.unavailable_reason]
     lines += [line for line in failure.lines if line]
     if failure.connection_url:
         lines.append(f"Connection: {settings.BASE_URL}{failure.connection_url}")

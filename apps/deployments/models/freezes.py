@@ -76,7 +76,7 @@ class FreezeQuerySet(VisibleQuerySet):
 class Freeze(OrganisationRow):
     """A stop on rollbacks (the kill switch) or on deployments (a release freeze), with its reason."""
 
-    stops = models.CharField(max_length=12)
+    stops = models.CharField(max_length=12)  # "rollbacks" or "deployments"
     scope = models.CharField(max_length=12)
     service = TenantForeignKey("deployments.Service", null=True, related_name="freezes")
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="freezes")

@@ -77,7 +77,7 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Organisat
     summary = models.CharField(max_length=300, blank=True)
     provider_url = models.URLField(max_length=500, blank=True, default="", db_default="")  # its page at the provider
     deployed_at = models.DateTimeField()
-    good = models.BooleanField(null=True)
+    good = models.BooleanField(null=True)  # None until it is marked good or bad
     verification_state = models.CharField(max_length=12, blank=True, default="", db_default="")  # "": never observed
     verification_reason = models.TextField(blank=True, default="", db_default="")
     verification_coverage = models.CharField(max_length=100, blank=True, default="", db_default="")  # of the last pass

@@ -123,7 +123,6 @@ def _narrow_by_common_terms(viewer: Principal, terms: Sequence[str], *, max_miss
 
 def count_terms(viewer: Principal, terms: Sequence[str], *, titles_only: bool = False) -> TermCount:
     """Return an expression for how many of the terms occur in an incident's readable texts and service names."""
-    # `survivor` is a document's incident or, after a merge, the incident that it was merged into.
     documents = get_readable_documents(viewer).filter(survivor=OuterRef("pk"))
     if titles_only:
         documents = documents.filter(kind=DocumentKind.TITLE)

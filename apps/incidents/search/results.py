@@ -89,7 +89,6 @@ def _load_excerpts(viewer: Principal, query: SearchQuery, incidents: Sequence[In
     term_count = matching.TermCount(
         Value(list(terms)), Func("normalised_text", template=ARRAY_TEMPLATE), Func("vector", template=ARRAY_TEMPLATE)
     )
-    # A document's `survivor` is its incident or, after a merge, the incident that it was merged into.
     documents = (
         matching.get_readable_documents(viewer)
         .alias(term_count=term_count)

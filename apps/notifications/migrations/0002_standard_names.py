@@ -12,6 +12,7 @@ class Migration(migrations.Migration):
         UpdateModelState(
             migrations.RenameField("notification", "reason", "deduplication_key"),
             migrations.RenameField("notification", "subscribers", "subscriber_count"),
+            migrations.RenameField("notification", "unsent", "is_known_unsent"),
             migrations.RenameField("chataccount", "signer", "secret_fingerprint"),
             migrations.RenameField("chataccount", "ticket", "token_nonce"),
             migrations.AlterField(
@@ -19,6 +20,11 @@ class Migration(migrations.Migration):
             ),
             migrations.AlterField(
                 "notification", "subscriber_count", models.PositiveSmallIntegerField(default=0, db_column="subscribers")
+            ),
+            migrations.AlterField(
+                "notification",
+                "is_known_unsent",
+                models.BooleanField(default=False, db_default=False, db_column="unsent"),
             ),
             migrations.AlterField(
                 "chataccount", "secret_fingerprint", models.CharField(max_length=64, db_column="signer")

@@ -96,7 +96,7 @@ class RotationResponse(rest_api.ResponseSchema):
 
     @classmethod
     def from_model(cls, rotation: Any) -> Self:
-        """Serialise a rotation from `schedule.list_rotations`, which prefetches unexpired overrides as `covered`."""
+        """Serialise a rotation from `schedule.list_rotations`."""
         now = timezone.now()
         current = schedule.get_on_call(rotation, now)
         return cls(
@@ -105,7 +105,7 @@ class RotationResponse(rest_api.ResponseSchema):
             person=OnCallPerson.model_validate(current.person) if current else None,
             until=current.until if current else None,
             next=[OnCallShift.from_period(period) for period in schedule.list_upcoming(rotation, now)],
-            overrides=[OnCallOverrideResponse.model_validate(override) for override in rotation.covered],
+            overrides=[OnCallOverrideResponse.model_validate(override) for override in rotation.unexpired_overrides],
             html_url=settings.BASE_URL + reverse("people:on_call"),
         )
 

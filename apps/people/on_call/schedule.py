@@ -49,13 +49,14 @@ class RunningShift(NamedTuple):
 def list_rotations(organisation_id: UUID) -> list[Rotation]:
     """Return the organisation's rotations in duty order, using three queries.
 
-    Each has its members prefetched as `order`, and its unexpired overrides as `covered`.
+    Each has `ordered_members` and `unexpired_overrides` prefetched.
     """
     members = RotationMember.objects.select_related("person")
     overrides = OnCallOverride.objects.filter(ends_at__gt=timezone.now()).select_related("person")
     queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role", "kept_person")
     prefetched = queryset.prefetch_related(
-        Prefetch("members", members, to_attr="order"), Prefetch("overrides", overrides, to_attr="covered")
+        Prefetch("members", members, to_attr="ordered_members"),
+        Prefetch("overrides", overrides, to_attr="unexpired_overrides"),
     )
     return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
 
@@ -69,10 +70,10 @@ def list_on_call(organisation_id: UUID, now: datetime | None = None) -> list[OnC
 def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
     """Return who is on call from `now` until the next change, or None. The most recently created override wins.
 
-    `rotation` must come from `list_rotations`, which prefetches its overrides as `covered`.
+    `rotation` must come from `list_rotations`.
     """
     scheduled_person, shift_end = get_running_shift(rotation, now)
-    overrides = [candidate for candidate in rotation.covered if candidate.person.active and candidate.ends_at > now]
+    overrides = [row for row in rotation.unexpired_overrides if row.person.active and row.ends_at > now]
     active_overrides = [candidate for candidate in overrides if candidate.starts_at <= now]
     future_overrides = [candidate for candidate in overrides if candidate.starts_at > now]
 
@@ -115,7 +116,7 @@ def get_running_shift(rotation: Rotation, now: datetime) -> RunningShift:
 
 def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
     """Return the member whose turn the shift is or, if they are inactive, the next active one. None if all are."""
-    members = rotation.order  # in rotation order, prefetched by `list_rotations`
+    members = rotation.ordered_members  # prefetched by `list_rotations`
     for offset in range(len(members)):
         position = (shift.number + offset) % len(members)
         person: Person = members[position].person

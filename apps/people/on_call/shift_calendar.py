@@ -76,8 +76,7 @@ def _list_periods(rotation: Any, start: datetime, end: datetime) -> list[OnCall]
     while cursor < end:
         period = get_on_call(rotation, cursor)
         if period is None:  # no one is on call, so skip ahead to the next override
-            overrides = rotation.covered  # `list_rotations` prefetches the unexpired overrides under this name
-            override_starts = [override.starts_at for override in overrides if override.starts_at > cursor]
+            override_starts = [row.starts_at for row in rotation.unexpired_overrides if row.starts_at > cursor]
             cursor = min(override_starts, default=end)
             continue
         cursor = period.until.astimezone(UTC)

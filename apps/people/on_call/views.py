@@ -41,12 +41,12 @@ class DutySection:
     @property
     def overrides(self) -> list[OnCallOverride]:
         """The unexpired overrides, which `list_rotations` prefetches."""
-        return getattr(self.rotation, "covered", [])
+        return getattr(self.rotation, "unexpired_overrides", [])
 
     @property
     def deactivated_members(self) -> list[Person]:
         """The deactivated users who are still in the rotation."""
-        people = dict.fromkeys(member.person for member in getattr(self.rotation, "order", []))
+        people = dict.fromkeys(member.person for member in getattr(self.rotation, "ordered_members", []))
         return [person for person in people if not person.active and not person.is_invited]
 
 

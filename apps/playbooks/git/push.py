@@ -252,7 +252,7 @@ def _save_draft(comparison: Comparison, playbook: Playbook, by: Person) -> Revis
     content = comparison.file.content
     if latest and latest.state == RevisionState.DRAFT:
         if _is_own_unedited_push(latest, last_push, by) and not comparison.conflict:
-            return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)  # `edits` is an optimistic lock
+            return lifecycle.revise(latest, by=by, content=content, edits=latest.edits)
         open_requests = review.lock_open_requests(latest)
         review.withdraw(open_requests, by=by, reason="a newer draft was pushed")
     return lifecycle.create_draft(by.organisation, by=by, content=content)

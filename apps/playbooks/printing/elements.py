@@ -37,10 +37,10 @@ Spans = tuple[TextSpan, ...]
 
 @dataclass(frozen=True)
 class ListEntry:
-    """A list item. `box` is True if it has a checkbox; `parts` is its nested content."""
+    """A list item. `parts` is its nested content."""
 
     runs: Spans
-    box: bool = False
+    has_checkbox: bool = False
     parts: tuple[PageElement, ...] = ()
 
 
@@ -151,7 +151,7 @@ def _build_list_entry(item: SyntaxTreeNode) -> ListEntry:
         lines = _get_text(paragraph).split("\n")
         text = " ".join(line.strip() for line in lines)
     text, checkbox_count = CHECKBOX_RE.subn("", text)
-    return ListEntry(_parse_spans(text), box=bool(checkbox_count), parts=tuple(_iter_elements(nodes)))
+    return ListEntry(_parse_spans(text), has_checkbox=bool(checkbox_count), parts=tuple(_iter_elements(nodes)))
 
 
 def _get_text(node: SyntaxTreeNode) -> str:

@@ -60,11 +60,11 @@ class ReplaceCredentialsForm(CredentialsForm):
     def __init__(self, connection: Connection, *args: Any, **kwargs: Any) -> None:
         super().__init__(registry.get_provider(connection.provider), *args, **kwargs)
         self.connection = connection
-        self.stored_names = frozenset(credentials.read_credentials_or_empty(connection))
+        self.stored_credential_names = frozenset(credentials.read_credentials_or_empty(connection))
         field_order = []
         for field_spec in self.provider.credentials:
             field_order += [f"credentials_{field_spec.name}", f"remove_{field_spec.name}"]
-            if field_spec.name not in self.stored_names:
+            if field_spec.name not in self.stored_credential_names:
                 continue
             # A stored credential may be left empty to keep it, and an optional one may also be removed.
             self.fields[f"credentials_{field_spec.name}"].required = False
@@ -76,9 +76,9 @@ class ReplaceCredentialsForm(CredentialsForm):
 
     def clean(self) -> None:
         """Reject a submission that would change nothing."""
-        if self.errors or not self.stored_names:  # `stored_names` are the credentials that the connection already has
+        if self.errors or not self.stored_credential_names:
             return
-        has_removals = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored_names)
+        has_removals = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored_credential_names)
         new_credentials = self.get_entered_values("credentials", self.provider.credentials)
         if not has_removals and not new_credentials:
             raise forms.ValidationError("Enter at least one credential. Nothing was changed.")
@@ -86,7 +86,7 @@ class ReplaceCredentialsForm(CredentialsForm):
     def replace(self, by: Person) -> Connection | None:
         """Replace the credentials. On failure, add the errors to the form and return None."""
         new_credentials = self.get_entered_values("credentials", self.provider.credentials)
-        retained_names = {name for name in self.stored_names if not self.cleaned_data.get(f"remove_{name}")}
+        retained_names = {name for name in self.stored_credential_names if not self.cleaned_data.get(f"remove_{name}")}
         return call_with_form_errors(
             self,
             lambda: lifecycle.replace_credentials(

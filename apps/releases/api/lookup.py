@@ -49,8 +49,7 @@ def _get_detailed_environments(visibility: Visibility) -> QuerySet[Environment]:
     return (
         annotate_rollback_origin(visible_environments)
         .select_related("live", "freeze_switch")
-        # `source_name` names the environment, such as staging, in which a release must be verified first.
-        .annotate(connected=connections_json, source_name=F("requires_verification_in__name"))
+        .annotate(connected=connections_json, prerequisite_name=F("requires_verification_in__name"))
         .defer(*deferred_fields)
         .prefetch_related(prefetch_open_pins())
         .order_by("name")

@@ -141,7 +141,6 @@ class EnvironmentResponse(rest_api.ResponseSchema):
         # Set if the release that is live here was rolled back in another environment.
         elsewhere = get_rollback_origin(environment, release_visibility) if show_internal else None
 
-        # `source_name` names the prerequisite environment, in which a release must be verified first.
         prerequisite_scope = Scope(service.pk, environment.requires_verification_in_id)
         show_prerequisite = show_internal and release_visibility.includes(prerequisite_scope)
 
@@ -152,7 +151,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             service=service.slug,
             version_endpoint=environment.version_endpoint if show_internal else {},
             monitoring=MonitoringSettings.from_model(environment.monitoring) if show_internal else None,
-            requires_verification_in=environment.source_name if show_prerequisite else None,
+            requires_verification_in=environment.prerequisite_name if show_prerequisite else None,
             connections=connection_ids if show_internal else {},
             live=LiveRelease.from_model(live, environment) if live else None,
             pinned=provider_pin,

@@ -64,8 +64,7 @@ class ReleaseName:
         return self.commit_hash or (self.text if is_commit_hash(self.text) else "")
 
     @property
-    def full_number(self) -> str:
-        """The version number with its build metadata."""
+    def number_with_build(self) -> str:
         return f"{self.number}+{self.build}" if self.build else self.number
 
     @property
@@ -79,11 +78,10 @@ class ReleaseName:
             return True
         if not self._is_comparable(other):  # one has no version number, or the packages differ
             return False
-        # `full_number` is the version with its build metadata, such as "1.2.0+45".
         if self.build and other.build:
-            return self.full_number == other.full_number
+            return self.number_with_build == other.number_with_build
         # One may be an image tag, which cannot contain "+". Docker's metadata action writes "-" instead.
-        return self.full_number.replace("+", "-") == other.full_number.replace("+", "-")
+        return self.number_with_build.replace("+", "-") == other.number_with_build.replace("+", "-")
 
     def has_same_hash_label(self, other: ReleaseName) -> bool:
         """Return True if both labels are only a hash of the same commit, such as "sha-1a2b3c4" and "1a2b3c4d"."""
@@ -227,7 +225,7 @@ def _parse_version(label: str) -> _Version:
     if package in NEUTRAL_PACKAGES:  # a prefix such as "release-" names no package
         package = ""
 
-    full_number = get_version_number(version_text).lower()
-    number, *metadata = BUILD_SEPARATOR_RE.split(full_number, maxsplit=1)
+    number_with_build = get_version_number(version_text).lower()
+    number, *metadata = BUILD_SEPARATOR_RE.split(number_with_build, maxsplit=1)
     build = metadata[0] if metadata else ""
     return _Version(number, build, package)

@@ -77,7 +77,7 @@ class ReleaseIdentity:
         name = self.name
         if name.is_modified or not name.number:
             return ""
-        return f"{name.package}@{name.full_number}" if name.package else name.full_number
+        return f"{name.package}@{name.number_with_build}" if name.package else name.number_with_build
 
     @property
     def base_version(self) -> str:

@@ -77,7 +77,7 @@ def get_updates(deployment: Deployment, registration: Registration) -> dict[str,
         values.update(migrations=registration.migrations, migrations_reported=True)
     else:  # the list of migrations stays, but missing steps to revert them may be added
         values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
-    # `good` is True, False or None (unknown). A registration may fill it in or set it to False, but not clear False.
+    # A registration may fill in `good` or set it to False, but not clear False.
     if deployment.good is None or registration.good is False:
         values["good"] = registration.good
     if deployment.preview_reviewed is None:

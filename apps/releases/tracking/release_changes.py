@@ -50,7 +50,7 @@ class ReleaseCause:
     rollback: Run | None = None
     incident: UUID | None = None
     building_run: Run | None = None
-    is_built: bool = False  # `building_run` is known to have produced it
+    is_known_built_by_run: bool = False
     is_target: bool = False  # `rollback` switches to the deployment
     is_undo: bool = False  # `rollback` switched away from it, and has asked the provider to switch back
     is_in_progress: bool = False  # `rollback` has neither ended nor stopped
@@ -140,7 +140,7 @@ def record_build_live(environment: Environment, build: Build, run: Run, *, host:
     )
     deployment = get_or_create_release(environment, build.reference, hosted, now)
     if environment.live != deployment:
-        cause = ReleaseCause(incident=run.incident_id, building_run=run, is_built=True)
+        cause = ReleaseCause(incident=run.incident_id, building_run=run, is_known_built_by_run=True)
         _set_observed_live(environment, Sighting(deployment, SOURCE_RUN, host, now), cause)
     if run.kind != "rollback":  # a rebuild during a rollback has no fix, so the pin follows the host's next report
         lift_pin(environment, by=SYSTEM, rollback=run)
@@ -334,7 +334,7 @@ def _record_change(sighting: Sighting, previous: Deployment | None, cause: Relea
     if run:
         details["rollback"] = run.reference
     event_kind = events.LIVE_AFTER_RUN if run else events.OBSERVED_LIVE
-    if cause.is_built:
+    if cause.is_known_built_by_run:
         event_kind = events.WENT_LIVE
     record_event(
         event_kind, deployment, details, by=SYSTEM, incident=cause.incident, **get_deployment_names(deployment)

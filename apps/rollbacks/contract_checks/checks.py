@@ -33,11 +33,11 @@ class CheckFailedError(Exception):
 
 @dataclass(frozen=True)
 class Releases:
-    """The live release and the rollback target. `is_held` means that new releases do not go live."""
+    """The live release and the rollback target."""
 
     live: HostedDeployment
     target: HostedDeployment
-    is_held: bool
+    is_auto_promotion_off: bool
 
 
 def get_label(release: HostedDeployment) -> str:
@@ -84,8 +84,7 @@ class ProjectChecks:
         if target is None:
             raise CheckFailedError("No rollback target was found. Deploy twice, or name another release as the target.")
         is_promoted_manually = status.by_hand
-        is_auto_promotion_off = bool(pin or is_promoted_manually)  # new releases do not go live when deployed
-        return Releases(live, target, is_held=is_auto_promotion_off)
+        return Releases(live, target, is_auto_promotion_off=bool(pin or is_promoted_manually))
 
     def check_observation(self, target: HostedDeployment) -> Finding:
         """Check that two observations of the inactive target agree. Otherwise every rollback would report drift."""

@@ -81,8 +81,7 @@ class ContractSession:
 
     def _roll_back_and_forward(self, checks: ProjectChecks, releases: Releases, confirm: Confirm) -> Iterator[Finding]:
         """Once the user confirms, switch to the target and then back to the release that was live."""
-        is_auto_promotion_off = releases.is_held
-        if is_auto_promotion_off:
+        if releases.is_auto_promotion_off:
             raise CheckFailedError("Auto-promotion is off, and rolling forward would turn it on. Nothing was changed.")
         is_confirmed = confirm(releases)
         if not is_confirmed:

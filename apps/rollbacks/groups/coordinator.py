@@ -124,9 +124,8 @@ def _choose_action(status: GroupStatus) -> Callable[[], None] | None:
     if action:
         return action
     # Nothing can advance, so bring the stored fields up to date with the member runs.
-    is_waiting_for_user = status.is_held  # the next stage is paused, or is blocked by a run that has stopped
     is_marked_waiting = group.waiting_since is not None
-    if is_waiting_for_user != is_marked_waiting:
+    if status.is_waiting_for_user != is_marked_waiting:
         return partial(_update_waiting_since, status)
     derived = status.derive_state()
     if derived.state != group.state or derived.reason != group.reason:
@@ -277,7 +276,7 @@ def _start_next_stage(status: GroupStatus) -> None:
 
 
 def _update_waiting_since(status: GroupStatus) -> None:
-    status.group.waiting_since = database_now() if status.is_held else None
+    status.group.waiting_since = database_now() if status.is_waiting_for_user else None
     status.group.save(update_fields=["waiting_since"])
 
 

@@ -69,7 +69,7 @@ def resume(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     status.group.pause_requested = False
     status.group.save(update_fields=["pause_requested"])
     coordinator.record_group_event(events.GROUP_RESUMED, status.group, by=by, reason=reason)
-    for member in status.paused:
+    for member in status.paused_members:
         if paused_runs.is_approval_expired(member):
             lifecycle.cancel(member, by=by, reason="The approval expired before any request was sent.")
         elif member.state == RollbackState.NEEDS_OPERATOR:

@@ -56,7 +56,7 @@ def can_pause(status: GroupStatus) -> PermissionResult:
 def can_resume(status: GroupStatus) -> PermissionResult:
     """Check whether a multi-environment rollback is paused, as a whole or in any environment, and is not ending."""
     group = status.group
-    is_paused = group.pause_requested or bool(status.paused)  # `paused` lists the individually paused rollbacks
+    is_paused = group.pause_requested or bool(status.paused_members)
     is_ending = group.state in FINAL_STATES or group.cancel_requested
     if is_ending or not is_paused:
         return _deny_in_state(status, "resumed")

@@ -61,7 +61,7 @@ class StepOption:
     who: str = "No approval needed"
     request_kind: str = ""  # of the approval request that it needs, if any
     unsaved_request: ApprovalRequest | None = None
-    why_not: str = ""
+    unavailable_reason: str = ""
     evidence: bool = False
     icon: str = "check"
     short_title: str = ""
@@ -99,7 +99,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None) -> list[
             choices.insert(0, _build_credentials_option(rollback, step, person, replacement))
     choices = [_add_approvers(choice, rollback, step, person) for choice in choices]
     choices.append(_build_cancel_option(rollback, step, denial_reason))
-    return sorted(choices, key=lambda choice: bool(choice.why_not))  # only a disabled option has a `why_not`
+    return sorted(choices, key=lambda choice: bool(choice.unavailable_reason))
 
 
 def _get_denial_reason(rollback: Rollback, step: Step, person: Person | None) -> str:
@@ -128,7 +128,7 @@ def _build_credentials_option(
         title="Continue with new credentials",
         text=f"The run resumes at step {step.position} with the new credentials for “{replacement.connection.name}”.",
         who="An approver who did not replace the credentials",
-        why_not="" if permission else permission.reason,
+        unavailable_reason="" if permission else permission.reason,
         icon="play",
         short_title="Continue",
         is_suggested=True,
@@ -164,7 +164,7 @@ def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: 
             text="The run continues with the next step. The audit log records this step as unverified, along with "
             "its current state.",
             request_kind=ADOPT_KIND,
-            why_not=denial_reason,
+            unavailable_reason=denial_reason,
             evidence=True,
         ),
     ]
@@ -176,10 +176,10 @@ def _add_approvers(option: StepOption, rollback: Rollback, step: Step, person: P
         return option
     policy_decision = evaluate_policy(rollback, option.request_kind, step.position)
     who = describe_requirement(policy_decision.required_approvers, get_role_names(rollback.organisation_id))
-    if person is None or option.why_not:
+    if person is None or option.unavailable_reason:
         return replace(option, who=who)
     unsaved_request, blocker = preview_request(rollback, policy_decision, person)
-    return replace(option, who=who, why_not=blocker, unsaved_request=unsaved_request)
+    return replace(option, who=who, unavailable_reason=blocker, unsaved_request=unsaved_request)
 
 
 def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, denial_reason: str) -> StepOption:
@@ -192,7 +192,7 @@ def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, deni
             title=f"Resend step {step.position} (may run twice)",
             text=text,
             request_kind=RETRY_KIND,
-            why_not=denial_reason,
+            unavailable_reason=denial_reason,
             icon="play",
             short_title="Resend",
         )
@@ -200,7 +200,7 @@ def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, deni
         name="retry",
         title=f"Retry step {step.position}",
         text=text,
-        why_not=denial_reason,
+        unavailable_reason=denial_reason,
         icon="play",
         is_suggested=True,
         is_immediate=True,
@@ -257,7 +257,7 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
         text=f"The run continues without “{step.name}”. Skipping changes the approved plan, so it needs the same "
         "approvals again.",
         request_kind=SKIP_KIND,
-        why_not=denial_reason,
+        unavailable_reason=denial_reason,
         icon="arrow-right",
     )
 
@@ -268,7 +268,7 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
             name="adoption",
             title=f"Mark step {step.position} as done",
             text="The run continues with the next step.",
-            why_not=denial_reason,
+            unavailable_reason=denial_reason,
             evidence=True,
             is_suggested=True,
         ),
@@ -296,7 +296,7 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             name="retry",
             title=title,
             text=text,
-            why_not=denial_reason,
+            unavailable_reason=denial_reason,
             icon="play",
             short_title=label,
             is_suggested=True,
@@ -327,7 +327,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             name="retry",
             title=f"Request approval for step {step.position} again",
             text="Creates a new approval request. The step does not run until it is approved.",
-            why_not=denial_reason,
+            unavailable_reason=denial_reason,
             icon="users",
             short_title="Request again",
             is_suggested=True,
@@ -336,7 +336,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             name="compensation",
             title="Undo completed steps",
             text=undo_text,
-            why_not=undo_denial_reason,
+            unavailable_reason=undo_denial_reason,
             icon="rotate-ccw",
         ),
     ]
@@ -359,7 +359,7 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
         name="cancellation",
         title="Cancel rollback",
         text=f"{capfirst(consequences)} Follow-up checks will not run.",
-        why_not=denial_reason,
+        unavailable_reason=denial_reason,
         icon="ban",
     )
 

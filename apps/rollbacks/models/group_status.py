@@ -61,13 +61,13 @@ class GroupStatus:
         return bool(self.waiting) and any(member.state in SETTLED_STATES for member in self.unverified)
 
     @property
-    def is_held(self) -> bool:
+    def is_waiting_for_user(self) -> bool:
         """Whether later stages cannot start until a user resumes the group or decides how to continue."""
-        is_paused = self.group.pause_requested or bool(self.paused)
+        is_paused = self.group.pause_requested or bool(self.paused_members)
         return self.is_blocked or (is_paused and bool(self.waiting))
 
     @property
-    def paused(self) -> list[Rollback]:
+    def paused_members(self) -> list[Rollback]:
         """The members that resuming would wake. One that is being cancelled ignores its pause."""
         return [member for member in self.started if member.pause_requested and not member.cancel_requested]
 
@@ -92,9 +92,8 @@ class GroupStatus:
             return DerivedState(RollbackState.NEEDS_OPERATOR, self._describe_problem())
         if self.group.cancel_requested:
             return DerivedState(RollbackState.CANCELLING)
-        # A pause can be requested for the group or for individual rollbacks (`paused`). Those can stay paused after the
-        # group is resumed, until they get a further approval.
-        is_pause_requested = self.group.pause_requested or bool(self.paused)
+        # Individually paused members can stay paused after the group is resumed, until they get a further approval.
+        is_pause_requested = self.group.pause_requested or bool(self.paused_members)
         if is_pause_requested and all(member.state == RollbackState.PAUSED for member in self.started):
             return DerivedState(RollbackState.PAUSED)
         has_started = self.group.current_stage > 0

@@ -30,7 +30,7 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     is_new = deployment.served_at is None  # anyone may have switched back to a build that was live before
     for run in recent_runs:
         if is_new and may_have_built(run) and is_built_by(run.steps.all(), ReleaseIdentity.from_deployment(deployment)):
-            return ReleaseCause(incident=run.incident_id, building_run=run, is_built=True)
+            return ReleaseCause(incident=run.incident_id, building_run=run, is_known_built_by_run=True)
         if run.finished_at and timezone.now() - run.finished_at > SETTLE_WINDOW:
             continue
         is_replaced_release = run.previous_id == deployment.pk

@@ -17,13 +17,13 @@ from apps.rollbacks.states import StepState
 
 @dataclass(frozen=True)
 class ActiveToggle:
-    """A toggle that is on. `sure` is False while its step is in progress or its outcome is unknown.
+    """A toggle that is on. `confirmed` is False while its step is in progress or its outcome is unknown.
 
     Step `position` turned it on; step `off_position` turns it off however the run ends.
     """
 
     name: str
-    sure: bool  # named after the API field
+    confirmed: bool
     since: datetime | None
     position: int
     off_position: int
@@ -50,7 +50,7 @@ def list_active_toggles(rollback: Rollback, plan: PlanDocument, steps: Sequence[
         is_certainly_on = step.state == StepState.SUCCEEDED
         toggle = ActiveToggle(
             name=snapshot.turns_on,
-            sure=is_certainly_on,
+            confirmed=is_certainly_on,
             since=step.finished_at or step.applied_at or step.started_at,
             position=snapshot.position,
             off_position=turn_off_step.position,

@@ -26,12 +26,12 @@ def list_stage_rows(rollback: Rollback) -> list[dict[str, object]]:
 
 
 def build_stage_row(stage: FollowUpStage) -> dict[str, object]:
-    """Return the template context for a stage of post-rollback checks. `mark` is its icon and `word` its status."""
+    """Return the template context for a stage of post-rollback checks. `mark` is its icon."""
     return {
         "title": stage.title,
         "state": stage.state,
         "mark": STAGE_MARKS[StageState(stage.state)],
-        "word": "Inconclusive" if stage.state == StageState.UNKNOWN else stage.get_state_display(),
+        "status_label": "Inconclusive" if stage.state == StageState.UNKNOWN else stage.get_state_display(),
         "begins_at": stage.begins_at,
         "ends_at": stage.ends_at,
         "message": stage.message,

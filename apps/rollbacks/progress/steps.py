@@ -84,16 +84,16 @@ def replace_references(text: str, environment: Environment) -> str:
 
 
 def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, str]:
-    """Return the step's status icon ("mark"), with a custom label ("word") where the default one would mislead."""
+    """Return the step's status icon ("mark"), with a custom label where the default one would mislead."""
     if step.state == StepState.PENDING and rollback.state in FINAL_STATES:
-        return {"mark": step.state, "word": "Not finished" if has_run(step) else "Not run"}
+        return {"mark": step.state, "status_label": "Not finished" if has_run(step) else "Not run"}
     if is_marked_done(step):  # by an operator, so the portal has not verified it
-        return {"mark": "unknown", "word": "Marked done"}
+        return {"mark": "unknown", "status_label": "Marked done"}
     # An action that waits for an operator has the state UNKNOWN. If its effect is known, show it as a failure instead.
     awaits_operator = step.state == StepState.UNKNOWN and step.kind == "action"
     is_known_failure = awaits_operator and get_step_change(step, spec).effect != Outcome.UNKNOWN
     if is_known_failure:
-        return {"mark": "failed", "word": "Failed" if has_run(step) else "Blocked"}
+        return {"mark": "failed", "status_label": "Failed" if has_run(step) else "Blocked"}
     return {"mark": step.state}
 
 
@@ -205,7 +205,7 @@ def _build_job_fields(step: Step, jobs: StepJobs | None) -> dict[str, object]:
 def _build_approval_fields(
     rollback: Rollback, step: Step, spec: StepSpec, role_labels: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the summary (`line`) and status label (`word`) of a pending step that has its own approval, or {}."""
+    """Return the summary (`line`) and status label of a pending step that has its own approval, or {}."""
     if step.state != StepState.PENDING or rollback.state in FINAL_STATES:
         return {}
     approvers = format_step_approvers(spec, role_labels)
@@ -222,7 +222,7 @@ def _build_approval_fields(
     return {
         "result": lines[approval_state],
         "line": lines[approval_state],
-        "word": state_labels.get(approval_state, ""),
+        "status_label": state_labels.get(approval_state, ""),
     }
 
 

@@ -216,7 +216,7 @@ def _build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]
     step_awaits_approval = any(step.approval_state == StepApprovalState.ASKED for step in run.steps)
     may_have_open_requests = step_awaits_approval or needs_operator  # otherwise the query can be skipped
     step_options = list_options(rollback, current_step, person) if current_step and needs_operator else []
-    enabled_options = [option for option in step_options if not option.why_not]
+    enabled_options = [option for option in step_options if not option.unavailable_reason]
     return {
         "outcome_summary": outcome_summary,
         "step_options": enabled_options,

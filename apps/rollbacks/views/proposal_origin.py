@@ -65,10 +65,10 @@ def choose_environment(request: Request, alert: SourceAlert | None) -> HttpRespo
     """Redirect to the proposal for the environments that run the requested release, or else list all environments."""
     may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     deployment = _find_release_deployment(request)
-    running = list_running(deployment, request.person) if deployment else []
-    if running:
-        # `running` lists production first, so this selects the production environments or, without any, the others.
-        preselected = filter_same_tier(running, running[0])
+    running_environments = list_running(deployment, request.person) if deployment else []
+    if running_environments:
+        # Production comes first, so this selects the production environments or, without any, the others.
+        preselected = filter_same_tier(running_environments, running_environments[0])
         return redirect(build_proposal_url(preselected))
     environments = search_queryset(
         request,

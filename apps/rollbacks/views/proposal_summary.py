@@ -9,14 +9,14 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
-from apps.rollbacks.presenters import PlanReview, collect
+from apps.rollbacks.presenters import PlanReview, group_by_value
 from apps.rollbacks.views.proposal_submission import Submission
 
 
 def build_summary_context(submission: Submission, previews: Sequence[ProposalPreview]) -> dict[str, object]:
     """Return the template context that summarises a proposal's consequences and approvers.
 
-    There is one preview per environment. `collect` merges their values, so that each distinct one is listed once.
+    There is one preview per environment.
     """
     detailed_previews = [preview for preview in previews if may(submission.person, SEE_INTERNAL, preview.environment)]
     review = PlanReview(previews)
@@ -25,8 +25,8 @@ def build_summary_context(submission: Submission, previews: Sequence[ProposalPre
         "incident": submission.incident,
         "fingerprint": submission.compute_fingerprint(previews),  # detects a plan that changes before submission
         "refresh_attributes": _build_refresh_attributes(submission.request.path),
-        "blockers": collect(previews, lambda preview: [preview.blocker] if preview.blocker else []),
-        "approvals": collect(previews, lambda preview: [list_approval_cards(preview)], key=_format_approvers),
+        "blockers": group_by_value(previews, lambda preview: [preview.blocker] if preview.blocker else []),
+        "approvals": group_by_value(previews, lambda preview: [list_approval_cards(preview)], key=_format_approvers),
         "needs_no_approval": bool(previews) and all(preview.policy.needs_no_approval for preview in previews),
         "is_loss_unknown": not previews or not all(preview.is_complete for preview in previews),
         "losses": [loss.text for loss in review.losses],

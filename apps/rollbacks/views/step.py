@@ -116,7 +116,7 @@ def _build_form_context(request: Request, rollback: Rollback, step: Step) -> dic
     """Return the operator's options for the step, with the requested or else the suggested one selected."""
     options = list_options(rollback, step, request.person)
     submitted = clean_or_raise(StepDecisionForm(request.POST))
-    enabled_options = [option for option in options if not option.why_not]  # `why_not` says why it is disabled
+    enabled_options = [option for option in options if not option.unavailable_reason]
     suggested_name = next((option.name for option in enabled_options if option.is_suggested), "")
     requested_name = submitted["choice"] or request.GET.get("choice", "")
     is_choice_made = any(option.name == requested_name for option in enabled_options)

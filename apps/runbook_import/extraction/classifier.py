@@ -104,7 +104,7 @@ class _Classifier:
 
     def classify(self, section: Section) -> Iterator[tuple[Section, ClassifiedBlock]]:
         """Categorise every block of a section and its subsections. Yield (owning section, block) pairs."""
-        starts_procedure = section in self.index.heads  # its heading starts a draft playbook
+        starts_procedure = section in self.index.top_sections
         has_steps = section.role in STEP_ROLES
         if has_steps and not starts_procedure and self._is_single_step(section):
             yield from self._classify_single_step(section)
@@ -220,7 +220,7 @@ class _Classifier:
 
     def _classify_steps(self, section: Section) -> Iterator[ClassifiedBlock]:
         """Classify the blocks of a section that has several steps, without its subsections."""
-        starts_procedure = section in self.index.heads
+        starts_procedure = section in self.index.top_sections
         segmenter = _StepSegmenter(section, starts_procedure=starts_procedure)
         has_specific_title = not starts_procedure and not is_generic_title(section.title)
         next_blocks = section.blocks[1:]
@@ -298,7 +298,7 @@ class _StepSegmenter:
         """Prepare to split a section into steps. `starts_procedure` is True for a procedure's top-level section."""
         self.starts_procedure = starts_procedure
         # An instruction is a numbered item, a command block or a row of a table of steps. Each normally starts a step.
-        blocks_with_subsections = (block for part in section.body for block in part.blocks)
+        blocks_with_subsections = (block for part in section.procedure_sections for block in part.blocks)
         self.is_prose_only = not any(is_instruction(block) for block in blocks_with_subsections)
         own_instructions = [block for block in section.blocks if is_instruction(block)]
         self.last_instruction = own_instructions[-1] if own_instructions else None

@@ -21,12 +21,12 @@ DEFAULT_NAME = "Imported procedure"
 class Procedure:
     """A procedure's section, followed by the nested alternatives that this draft takes."""
 
-    heads: tuple[Section, ...]
+    top_sections: tuple[Section, ...]
 
     @property
     def section(self) -> Section:
         """The section that sets this procedure apart from all others."""
-        return self.heads[-1]
+        return self.top_sections[-1]
 
 
 class ProcedureIndex:
@@ -37,21 +37,20 @@ class ProcedureIndex:
         self.procedures: list[Procedure] = []
         for section in root.walk():
             if _stands_alone(section):
-                self.procedures.extend(Procedure(heads) for heads in _expand(section))
+                self.procedures.extend(Procedure(top_sections) for top_sections in _expand(section))
         self.procedures.sort(key=lambda procedure: procedure.section.line)
 
-        self.heads: set[Section] = set()  # the sections that start a procedure or one of its alternatives
+        self.top_sections: set[Section] = set()  # of procedures and of their alternatives
         self.containers: set[Section] = set()  # the sections that are or enclose a procedure
         for procedure in self.procedures:
-            self.heads.update(procedure.heads)
+            self.top_sections.update(procedure.top_sections)
             self.containers.update(procedure.section.path)
 
     def includes(self, procedure: Procedure, section: Section) -> bool:
         """Return True if a section of the runbook belongs in the draft playbook for this procedure."""
         owner = self._find_step_owner(section)  # for a step, the section that it is a step of; otherwise itself
-        owner_starts_procedure = owner in self.heads  # `heads` are the top sections of procedures and their options
-        if owner_starts_procedure:
-            return owner in procedure.heads
+        if owner in self.top_sections:
+            return owner in procedure.top_sections
 
         # Other content, such as contacts, is shared by all procedures under the nearest section that contains any.
         ancestors_with_procedures = [ancestor for ancestor in owner.path if ancestor in self.containers]
@@ -62,7 +61,7 @@ class ProcedureIndex:
 
     def _find_step_owner(self, section: Section) -> Section:
         """Return the nearest section, from this one upwards, that starts a procedure or does not hold steps."""
-        while section.parent and section.role in (Role.STEPS, Role.ALTERNATIVE) and section not in self.heads:
+        while section.parent and section.role in (Role.STEPS, Role.ALTERNATIVE) and section not in self.top_sections:
             section = section.parent
         return section
 
@@ -158,7 +157,7 @@ def name_procedures(procedures: Sequence[Procedure], document_title: str) -> dic
 
 def _list_specific_titles(procedure: Procedure, document_title: str) -> list[str]:
     """Return the document's title, then the non-generic headings on the path down to the procedure."""
-    main_section, *nested_alternatives = procedure.heads  # such as “Database rollback”, then “Option A”
+    main_section, *nested_alternatives = procedure.top_sections  # such as “Database rollback”, then “Option A”
     sections = (*main_section.path, *nested_alternatives)
     headings = [_get_distinct_title(section) for section in sections if not section.is_document]
     titles = [document_title or DEFAULT_NAME]

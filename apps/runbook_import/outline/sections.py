@@ -146,7 +146,7 @@ class Section:
         return self.title_role if self.title_role in GUIDANCE_CATEGORIES else None
 
     @cached_property
-    def body(self) -> tuple[Section, ...]:
+    def procedure_sections(self) -> tuple[Section, ...]:
         """The sections that make up this procedure: itself and its descendants, without contacts or background."""
         # `title_role` would miss a heading such as “Step 3: Verify”.
         is_verification = not self.is_document and detect_role(self.title) is Role.VERIFICATION
@@ -156,7 +156,7 @@ class Section:
         sections = [self]
         for child in self.sections:
             if child.title_role in included_roles:
-                sections.extend(child.body)
+                sections.extend(child.procedure_sections)
         return tuple(sections)
 
     @cached_property
@@ -215,16 +215,16 @@ class Section:
 
     @cached_property
     def has_instructions(self) -> bool:
-        return any(section.has_own_instructions for section in self.body)
+        return any(section.has_own_instructions for section in self.procedure_sections)
 
     @cached_property
     def has_commands(self) -> bool:
-        return any(section.has_own_commands for section in self.body)
+        return any(section.has_own_commands for section in self.procedure_sections)
 
     @cached_property
     def rollback_effects(self) -> frozenset[Effect]:
         """What its commands roll back."""
-        return frozenset().union(*(section.own_rollback_effects for section in self.body))
+        return frozenset().union(*(section.own_rollback_effects for section in self.procedure_sections))
 
     @cached_property
     def command_names(self) -> frozenset[str]:
@@ -239,7 +239,7 @@ class Section:
 
     @cached_property
     def is_read_only(self) -> bool:
-        return not any(changes_something(section.text) for section in self.body)
+        return not any(changes_something(section.text) for section in self.procedure_sections)
 
     @cached_property
     def is_safe_to_share(self) -> bool:

@@ -223,7 +223,7 @@ def may_hold_steps(section: Section, parent: Section) -> bool:
         return bool(section.blocks or section.sections)
 
     # Plain prose also counts as a step under a title such as “Clear the cache” or “Verification”.
-    has_text = any(descendant.blocks for descendant in section.body)  # `body` is the section and its subsections
+    has_text = any(descendant.blocks for descendant in section.procedure_sections)
     has_imperative_title = bool(IMPERATIVE_RE.match(section.title)) and not parent.is_document
     title_implies_step = has_imperative_title or section.title_role is Role.VERIFICATION
     is_prose_step = has_text and title_implies_step
@@ -241,7 +241,7 @@ def recovers(section: Section) -> bool:
         return False
 
     # Judge by the headings first, then by the commands. A heading such as “Verify the rollback” does not count.
-    headings = [descendant for descendant in section.body if descendant.title_role is not Role.VERIFICATION]
+    headings = [part for part in section.procedure_sections if part.title_role is not Role.VERIFICATION]
     if any(map(has_rollback_title, headings)) or HOTFIX_RE.search(section.title):
         return True
     if FORWARD_CHANGE_RE.search(section.title):  # the title describes a normal release

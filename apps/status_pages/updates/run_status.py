@@ -58,7 +58,7 @@ def describe_maintenance_mode(runs: Iterable[Rollback]) -> str:
         for effect in effects:
             if effect.operation == Operation.MAINTENANCE:
                 toggles = list_active_toggles(run, load_plan(run), list(run.steps.prefetch_related("attempts")))
-                confirmations += [toggle.sure for toggle in toggles if toggle.position in effect.positions]
+                confirmations += [toggle.confirmed for toggle in toggles if toggle.position in effect.positions]
     if any(confirmations):
         return status_labels.MAINTENANCE_MODE_ON
     return status_labels.MAINTENANCE_MODE_UNCONFIRMED if confirmations else ""

@@ -36,16 +36,16 @@ HTML_STREAM_MODE = "page"  # ?as=page streams HTML fragments; the default is JSO
 
 @login_not_required
 @require_GET
-def shared_status(request: HttpRequest, word: str) -> HttpResponse:
-    """Render the status page for the share link whose token is `word`. Needs no account and is not indexed."""
-    link = shared_links.resolve_token(word)
+def shared_status(request: HttpRequest, token: str) -> HttpResponse:
+    """Render the status page for a share link. Needs no account and is not indexed."""
+    link = shared_links.resolve_token(token)
     incident = Incident.objects.with_related().get(pk=link.incident_id)
     timezone.activate(get_organisation_time_zone(link.organisation))
     context = {
         **live.build_context(incident, oldest_first=live.is_oldest_first(request), audience=link.audience),
         "cursor": get_latest_seq(link.organisation_id),  # the event after which live updates start
         "link": link,
-        "token": word,
+        "token": token,
         "can_subscribe": subscriptions.get_email_connection(link.organisation) is not None,
     }
     response = render(request, "status_pages/link.html", context)
@@ -54,9 +54,9 @@ def shared_status(request: HttpRequest, word: str) -> HttpResponse:
 
 @login_not_required
 @require_GET
-def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpResponse:
-    """Stream the part of an incident's timeline that the share link with the token `word` may show, as HTML or JSON."""
-    link = shared_links.resolve_token_cached(word)
+def shared_status_stream(request: HttpRequest, token: str) -> StreamingHttpResponse:
+    """Stream the part of an incident's timeline that the share link may show, as HTML or JSON."""
+    link = shared_links.resolve_token_cached(token)
     wants_html = request.GET.get("as") == HTML_STREAM_MODE
     if wants_html:
         topic = Topic(link.organisation_id, live.get_topic_name(request), str(link.incident_id), link.audience)
@@ -75,9 +75,9 @@ def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpRespon
 
 @login_not_required
 @require_GET
-def shared_status_fragment(request: HttpRequest, word: str) -> HttpResponse:
-    """Return the page's current fragment without streaming. `word` is the share link's token."""
-    link = shared_links.resolve_token(word)
+def shared_status_fragment(request: HttpRequest, token: str) -> HttpResponse:
+    """Return the page's current fragment without streaming."""
+    link = shared_links.resolve_token(token)
     response = build_fragment_response(live.get_topic_name(request), link.incident_id, link.audience)
     return add_privacy_headers(response)
 

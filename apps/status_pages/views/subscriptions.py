@@ -43,38 +43,38 @@ def _get_announced_incident(page: public_page.PublicPage, incident_id: str) -> I
 
 @login_not_required
 @require_http_methods(["GET", "POST"])
-def subscribe_by_link(request: HttpRequest, word: str) -> HttpResponse:
+def subscribe_by_link(request: HttpRequest, token: str) -> HttpResponse:
     """Subscribe to the updates that a share link's audience sees for its incident."""
-    link = shared_links.resolve_token(word)
+    link = shared_links.resolve_token(token)
     return _handle_subscribe_form(request, link.organisation, incident=link.incident, link=link)
 
 
 @csrf_exempt  # one-click unsubscribe from an email client has no CSRF token (RFC 8058)
 @login_not_required
 @require_http_methods(["GET", "POST"])
-def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
-    """Show the subscription whose token is `word`. Only POST unsubscribes, because email clients prefetch links."""
+def subscription_detail(request: HttpRequest, token: str) -> HttpResponse:
+    """Show the subscription. Only POST unsubscribes, because email clients prefetch links."""
     if request.method == "POST":
-        subscriptions.unsubscribe(word)
-    subscription = find_subscription(word)
+        subscriptions.unsubscribe(token)
+    subscription = find_subscription(token)
     if subscription is None:
         return _make_private(render(request, "status_pages/unsubscribed.html"))
     selected_ids = list(subscription.components.values_list("component_id", flat=True))
     form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), selected_ids=selected_ids)
-    return _render_subscription(request, subscription, word, form)
+    return _render_subscription(request, subscription, token, form)
 
 
 @login_not_required
 @require_POST
-def confirm_subscription(request: HttpRequest, word: str) -> HttpResponse:
-    """Confirm the subscription whose token is `word`, and save its component selection."""
-    subscription = find_subscription(word)
-    detail_url = reverse("status_pages:subscription", args=[word])
+def confirm_subscription(request: HttpRequest, token: str) -> HttpResponse:
+    """Confirm the subscription, and save its component selection."""
+    subscription = find_subscription(token)
+    detail_url = reverse("status_pages:subscription", args=[token])
     if subscription is None:
         return redirect(detail_url)
     form = ComponentSelectionForm(request.POST, components=_list_selectable_components(subscription))
     if not form.is_valid():
-        return _render_subscription(request, subscription, word, form)
+        return _render_subscription(request, subscription, token, form)
     subscriptions.confirm(subscription, form.get_selected_ids())
     return redirect(f"{detail_url}?kept")  # the parameter makes the page confirm the save
 

@@ -97,7 +97,7 @@ class ConfigurationReader:
         self._image_defaults = project.read_image_settings(sorted(image_ids))
 
     def _read_templates(self) -> None:
-        override_text = Hold.read(self.project).team_text
+        override_text = Hold.read(self.project).text_without_hold
         self.templates = self.project.preview_config(override_text, {}, "--no-interpolate").services
         env_files = [parse_assignments(read_file(path) or "") for path in self.project.list_env_files()]
         pending = [template.get("image") or "" for template in self.templates.values()]

@@ -28,7 +28,7 @@ class Hold:
 
     path: Path
     services: list[str]
-    team_text: str  # the file without the hold
+    text_without_hold: str
     written_at: str
     replaced_images: list[str]  # fingerprints of the names and IDs that those services had when the hold was written
 
@@ -41,7 +41,7 @@ class Hold:
         return cls(
             path,
             services=files.list_held_services(text),
-            team_text=files.remove_hold(text),  # the rest of the file, which the user's team wrote
+            text_without_hold=files.remove_hold(text),
             written_at=written_at,
             replaced_images=files.list_replaced_images(text),
         )
@@ -71,7 +71,7 @@ class Hold:
     @property
     def lift_command(self) -> str:
         path = shlex.quote(str(self.path))
-        if self.team_text:
+        if self.text_without_hold:
             return f"sed -i '/^{files.HOLD_START}/,/^{files.HOLD_END}/d' {path}"
         return f"rm {path}"
 
@@ -108,9 +108,9 @@ class Edits:
         for name, image_id in self.tags.items():
             notes.append(("ok", f"Tags image {shorten_id(image_id)} as {name}."))
 
-        # A hold is a block in the override file that pins images. `team_text` is the rest of that file.
+        # A hold is a block in the override file that pins images.
         if self.held_images:
-            action = "Appends a hold to" if self.hold.team_text else "Writes a hold to"
+            action = "Appends a hold to" if self.hold.text_without_hold else "Writes a hold to"
             held_services = ", ".join(self.held_images)
             text = f"{action} {self.hold.path}, which pins the images of {held_services}."
             notes.append(("warning", f"{text} {self.hold.describe_lifting()}"))
@@ -170,7 +170,7 @@ class Edits:
         return ""
 
     def _build_override_text(self) -> str:
-        text = self.hold.team_text
+        text = self.hold.text_without_hold
         return files.add_hold(text, self.held_images, self.replaced_images) if self.held_images else text
 
 
@@ -188,8 +188,7 @@ def plan_edits(
     `running_names` has the image name with which each service's container was created.
     """
     hold = Hold.read(project)
-    override_without_hold = hold.team_text
-    config = project.preview_config(override_without_hold, variables={})
+    config = project.preview_config(hold.text_without_hold, variables={})
     # The "hold" is the block of image pins in the override file. It is rewritten, so its services always need an edit.
     images_to_set = {
         service: image
@@ -232,7 +231,7 @@ def _plan_variables(
 
     Stores the variables, and the Docker tags to recreate, in `edits`. Returns `config` if variables cannot be used.
     """
-    finder = VariableFinder(edits.project, edits.hold.team_text, config)
+    finder = VariableFinder(edits.project, edits.hold.text_without_hold, config)
     variables: dict[str, str] = {}
     variable_files: dict[str, list[Path]] = {}
     movable_tags: set[str] = set()
@@ -263,7 +262,7 @@ def _plan_variables(
     if not variables or (not is_writable and files.is_writable(edits.hold.path)):
         return config
     # A variable may be shared, so check that setting it does not also change other services.
-    edited_config = edits.project.preview_config(edits.hold.team_text, variables)
+    edited_config = edits.project.preview_config(edits.hold.text_without_hold, variables)
     if _has_unintended_image_change(config, edited_config, images, {**edits.local_images, **tags}):
         return config
     edits.variables, edits.variable_files = variables, variable_files

@@ -62,9 +62,9 @@ class ProjectState:
         team_config = config
         hold = Hold.read(project)
         if hold.services:  # a hold hides the image names and builds that the classification relies on
-            unpinned_services = project.preview_config(hold.team_text, variables={}).services
+            unpinned_services = project.preview_config(hold.text_without_hold, variables={}).services
             team_config = replace(config, services={**config.services, **unpinned_services})
-        classifier = _build_classifier(VariableFinder(project, hold.team_text, team_config), containers)
+        classifier = _build_classifier(VariableFinder(project, hold.text_without_hold, team_config), containers)
         classifications = classifier.classify()
         project.roles = {service: classification.role for service, classification in classifications.items()}
         project.proxies = classifier.proxies

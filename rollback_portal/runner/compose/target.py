@@ -268,8 +268,7 @@ def _detect_partial_deployment(history: History, state: ProjectState, hold: Hold
     """
     if not hold.services or history.find(state.image_ids):
         return state
-    override_without_hold = hold.team_text
-    config_without_hold = history.project.preview_config(override_without_hold, variables={})
+    config_without_hold = history.project.preview_config(hold.text_without_hold, variables={})
     services_defined_only_by_hold = state.containers.keys() - config_without_hold.services.keys()
     if services_defined_only_by_hold:
         return state
@@ -302,8 +301,7 @@ def _report_hold(
 
     The blocked release is the one that would run without it. It is added to the history for a later roll-forward.
     """
-    override_without_hold = hold.team_text
-    unpinned_config = project.preview_config(override_without_hold, variables={})
+    unpinned_config = project.preview_config(hold.text_without_hold, variables={})
     image_ids = _resolve_image_ids(project, unpinned_config, local_images)
     blocked_release = history.find(image_ids)
     are_all_images_local = all(image_ids.values())

@@ -84,7 +84,6 @@ class Fault:
         if not re.search(self.path, request.original_path) or not self.matches_caller(request):
             return False
         is_read = not mutates
-        # `reads` is True to match only reads, False for only writes, and None for both.
         return self.reads is None or self.reads == is_read
 
     def matches_caller(self, request: Request) -> bool:
@@ -114,7 +113,7 @@ class FaultInjector:
         return fault
 
     def clear(self, mark: str = "") -> None:
-        """Remove all fault rules, or only one caller's. A rule's `mark` is a regex that identifies its caller."""
+        """Remove all fault rules, or only one caller's."""
         if mark:
             self.rules = [fault for fault in self.rules if mark not in fault.mark]
         else:

@@ -33,7 +33,7 @@ def failed_compensation(scenario: Scenario) -> Rollback:
 def get_available_choices(scenario: Scenario, rollback: Rollback, position: int) -> dict[str, str]:
     """Return the titles of a step's available choices, keyed by name."""
     choices = list_options(rollback, rollback.steps.get(position=position), scenario.rae)
-    return {choice.name: choice.title for choice in choices if not choice.why_not}
+    return {choice.name: choice.title for choice in choices if not choice.unavailable_reason}
 
 
 def test_operator_can_retry_failed_compensation(scenario: Scenario, failed_compensation: Rollback) -> None:

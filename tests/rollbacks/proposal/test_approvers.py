@@ -76,7 +76,7 @@ def test_sole_start_approver_can_request_a_skip_only_with_a_backup(
             cast_vote(skip_request, Ballot("approve", skip_request.content_hash), by=approver)
         assert stuck_rollback.steps.get().state == "skipped"
     else:
-        assert skip.why_not.endswith("Ask Rae to request it.")
+        assert skip.unavailable_reason.endswith("Ask Rae to request it.")
         assert (response.status_code, response.templates[0].name) == (409, "rollbacks/decision.html")
         api_path = f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/1/skip"
         response = make_api_client(lead).post(api_path, {"reason": "Done manually"}, content_type="application/json")

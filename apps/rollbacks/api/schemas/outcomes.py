@@ -103,12 +103,12 @@ class FailureAttemptGroup(ResponseSchema):
         )
 
 
-class FailureOption(AliasedSchema):
+class FailureOption(ResponseSchema):
     """An action that an operator can take, regardless of the caller's permissions."""
 
     name: str
     label: str
-    why_not: str = Field(serialization_alias="unavailable_reason", description="Empty if the action is available.")
+    unavailable_reason: str = Field(description="Empty if the action is available.")
 
 
 class RollbackFailureSummary(ResponseSchema):

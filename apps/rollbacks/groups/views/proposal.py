@@ -37,7 +37,7 @@ from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.recent_changes import list_recent_changes
-from apps.rollbacks.presenters import collect
+from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
@@ -140,8 +140,7 @@ def _render_form(
         "add_form": add_form,
         "single_url": proposal_origin.build_proposal_url(submission.environments[:1], **submission.origin_params),
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],  # the row to show expanded
-        # `collect` lists each distinct item once, with the environments to which it applies.
-        "contrary_suggestions": collect(previews, _list_contrary_suggestions),
+        "contrary_suggestions": group_by_value(previews, _list_contrary_suggestions),
     }
     if len(previews) < len(form.selected):  # an environment without a playbook has no preview
         context["is_loss_unknown"] = True

@@ -12,14 +12,14 @@ from apps.approvals.views import CARD_PREFETCHES, build_card
 from apps.rollbacks.groups.views.progress import MemberProgress
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.next_actions import list_next_action_notes
-from apps.rollbacks.presenters import SharedItem, collect
+from apps.rollbacks.presenters import SharedItem, group_by_value
 
 
 def list_approval_sections(members: Sequence[MemberProgress]) -> list[SharedItem[Mapping[str, Any]]]:
     """Return the approval cards of a multi-environment rollback. Members with the same rule and votes share one."""
     requests = [member.rollback.approval_request for member in members]
     prefetch_related_objects(requests, *CARD_PREFETCHES, "confirmed_by")
-    shared_requests = collect(members, lambda member: [member.rollback.approval_request], key=_get_approval_key)
+    shared_requests = group_by_value(members, lambda member: [member.rollback.approval_request], key=_get_approval_key)
     return [
         SharedItem(build_card(section.value), section.members, section.applies_to_all) for section in shared_requests
     ]
@@ -32,8 +32,8 @@ def list_failures(stopped: Sequence[MemberProgress]) -> list[SharedItem[MemberPr
         lines = member.failure.lines if member.failure else [member.rollback.reason]
         return (member.rollback.state, *lines)
 
-    failures = collect(stopped, list_values=lambda member: [member], key=get_failure_key)
-    # `collect` sets `applies_to_all` if all of `stopped` share a failure, but other environments may not have stopped.
+    failures = group_by_value(stopped, list_values=lambda member: [member], key=get_failure_key)
+    # `applies_to_all` is set if all of `stopped` share a failure, but other environments may not have stopped.
     return [SharedItem(failure.value, failure.members, applies_to_all=False) for failure in failures]
 
 

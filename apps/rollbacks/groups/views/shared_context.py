@@ -21,7 +21,7 @@ from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import LossStatus, list_loss_statuses
-from apps.rollbacks.presenters import PlanReview, collect
+from apps.rollbacks.presenters import PlanReview, group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views import run_page
@@ -58,7 +58,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         # Warn approvers of approval controls that were recently weakened.
         "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
         "review": None if group.approved_at else plan_review,
-        "plans": collect(unapproved_members, lambda member: [review.build_plan_context(member, role_labels)]),
+        "plans": group_by_value(unapproved_members, lambda member: [review.build_plan_context(member, role_labels)]),
         "code_changes": plan_review.code_changes,
         "losses": [loss.text for loss in plan_review.losses],
         "risks": [risk.text for risk in plan_review.risks],
@@ -113,5 +113,5 @@ def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
 
 def _list_incurred_losses(members: Sequence[MemberProgress]) -> list[LossStatus]:
     """Return the data that was lost, or may have been, with the environments that lost it."""
-    items = collect(members, lambda member: list_loss_statuses(member.steps, member.plan))
+    items = group_by_value(members, lambda member: list_loss_statuses(member.steps, member.plan))
     return [replace(item.value, text=f"{item.value.text} ({item.label})") for item in items if item.value.is_possible]

@@ -27,7 +27,7 @@ from apps.rollbacks.models import GroupStatus
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
-from apps.rollbacks.presenters import collect
+from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
 from apps.web.requests import Request
@@ -153,8 +153,12 @@ def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> Appr
         joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
         joint_request.risks = list(dict.fromkeys(risk for plan in plans for risk in list_planned_risks(plan)))
     else:
-        joint_request.losses = [loss.text for loss in collect(members, lambda member: list_planned_losses(member.plan))]
-        joint_request.risks = [risk.text for risk in collect(members, lambda member: list_planned_risks(member.plan))]
+        joint_request.losses = [
+            loss.text for loss in group_by_value(members, lambda member: list_planned_losses(member.plan))
+        ]
+        joint_request.risks = [
+            risk.text for risk in group_by_value(members, lambda member: list_planned_risks(member.plan))
+        ]
     return joint_request
 
 
@@ -220,7 +224,7 @@ def _build_choices(person: Person, progress: GroupProgress) -> dict[str, object]
     step_options = list_options(stuck[0].rollback, failure.step, person) if failure else []
     return {
         "stuck": stuck,
-        "step_options": [option for option in step_options if not option.why_not],
+        "step_options": [option for option in step_options if not option.unavailable_reason],
         "next_stage": status.group.current_stage + 1 if status.is_blocked else None,
         # The person must be authorised, and the group's state must allow it. A denial is falsy and has a reason.
         "continue_permission": permissions.may_control(person, status) and permissions.can_continue(status),

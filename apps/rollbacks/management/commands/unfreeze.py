@@ -85,7 +85,7 @@ class Command(BaseCommand):
             if approver:  # the operator, who runs this command, names the approver in place of a vote
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
 
-        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"  # `stops` is what is frozen, such as "rollbacks"
+        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
         is_scheduled = freeze.starts_at is not None
         if is_scheduled:
             freeze.refresh_from_db(fields=["occurrence_to_lift"])  # requesting the lift sets it
