@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from rollback_portal.runner import protocol
+from rollback_portal.sdk.shared.hosting.actions import ROLLBACK
 from tests.faults.clients import Clients
 from tests.faults.rig import ORGANISATIONS, Rig
 from tests.faults.runner.checker import PERMIT_CACHE_SECONDS, RunEvidence
@@ -19,7 +20,9 @@ from tests.faults.watching import IDLE_STATES
 from tests.runners.processes import RunnerProcess
 
 ORGANISATION = ORGANISATIONS[0]
-OUTAGE_SECONDS, TIMEOUT_SECONDS, POLL_SECONDS = 3.0, 120.0, 0.1
+OUTAGE_SECONDS, POLL_SECONDS = 3.0, 0.1
+# A step that cannot read the live release, as under a narrowed allowlist, verifies until its own timeout.
+TIMEOUT_SECONDS = ROLLBACK.timeout_seconds + 60.0
 STEP_SQL = """SELECT r.state, s.state, concat_ws(' ', s.message, r.reason) FROM rollbacks_rollback r
   JOIN rollbacks_step s ON s.rollback_id = r.id WHERE r.id = %s"""
 ATTEMPTS_SQL = """SELECT extract(epoch FROM intended_at)::float, state FROM rollbacks_attempt
