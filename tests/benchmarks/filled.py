@@ -111,7 +111,8 @@ def finished_rollback(slug: str) -> Rollback:
     rows = Rollback.objects.filter(organisation=organisation, kind="rollback", service__slug="portal")
     if rows.exists():
         return rows.filter(state="succeeded").order_by("number")[0]
-    incident = Incident.objects.active().filter(organisation=organisation).select_related("environment__live")[0]
+    incidents = Incident.objects.active().filter(organisation=organisation, service__slug="portal")
+    incident = incidents.select_related("environment__live").earliest("number")
     commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
     revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
     assert revision is not None
