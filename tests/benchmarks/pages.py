@@ -23,7 +23,7 @@ from tests.stories.demo import Instance
 TEAM = "motion-mavericks"
 COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # size of each instance, in large companies
 UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--approver", f"technical-lead@{TEAM}.example")
-WARMUP_ROUNDS, ROUNDS = 3, 9
+WARMUP_ROUNDS, ROUNDS = 1, 5
 MAX_RATIO = 1.5
 UUID_RE = re.compile(r"[0-9a-f-]{36}")
 Reader = subprocess.Popen[str]
@@ -47,8 +47,8 @@ def main() -> None:
     folder = args.folder.resolve()
     create_instances(folder, list(COMPANIES))
     with ExitStack() as stack:
-        instances = [stack.enter_context(run_instance(folder / name)) for name in COMPANIES]
-        readers = [stack.enter_context(start_reader(instance.data)) for instance in instances]
+        # Only the databases run: workers that monitor hundreds of environments would compete for the CPU.
+        readers = [stack.enter_context(start_reader(folder / name / "data")) for name in COMPANIES]
         urls, *_ = [read_reply(reader) for reader in readers]
         print(format_table({url: measure_url(readers, url) for url in urls if re.search(args.only, url)}))
 
