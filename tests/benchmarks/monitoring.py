@@ -148,7 +148,7 @@ def copy_environment(template: Environment, count: int) -> None:
         for row in copies:
             rows[type(row)].append(row)
     for model, model_rows in rows.items():
-        model.objects.bulk_create(model_rows)
+        model.objects.bulk_create(model_rows, batch_size=500)  # Postgres allows 65,535 parameters
     for deployment in rows[Deployment]:
         if deployment.reference == template.live.reference:
             Environment.objects.filter(pk=deployment.environment_id).update(live=deployment)
