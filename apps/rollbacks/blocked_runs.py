@@ -43,13 +43,18 @@ class BlockedRun:
     `connection_ids` are the connections through which it still has changes to make.
     """
 
+    rollback: RollbackGroup | Rollback
     reference: str
     title: str
     text: str
-    url: str
     environments: Sequence[Environment]
     auto_resumes: bool
     connection_ids: frozenset[str] = frozenset()
+
+    @property
+    def url(self) -> str:
+        """Built on demand, because loading the URLconf would slow down the `freeze` command."""
+        return self.rollback.get_absolute_url()
 
 
 def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
@@ -72,10 +77,10 @@ def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
 def _build_blocked_run(rollback: RollbackGroup | Rollback, runs: Sequence[Rollback]) -> BlockedRun:
     """Summarise a rollback. `runs` holds a group's members, or just the rollback itself."""
     return BlockedRun(
+        rollback=rollback,
         reference=rollback.reference,
         title=f"{rollback.reference} {rollback.title}",
         text=FREEZE_MESSAGES[rollback.state],
-        url=rollback.get_absolute_url(),
         environments=[run.environment for run in runs],
         auto_resumes=rollback.state in PROGRESSING_STATES,
         connection_ids=_collect_pending_connection_ids(runs),
