@@ -76,6 +76,8 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
             "commander__name",
             "suspect__reference",
             "suspect__version",
+            "suspect__service",  # these two decide whether the viewer may see it
+            "suspect__environment",
         )
         incidents = self.select_related(*relations).prefetch_related("affected", "affected_environments")
         return incidents.only(*own_fields, *related_fields)
