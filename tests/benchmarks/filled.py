@@ -81,6 +81,7 @@ def fill(slug: str, companies: int) -> None:
         copier.set_triggers("DISABLE")
         _copy_services(copier, template, SERVICES * companies)
         _copy_releases(copier, template)
+        _link_releases(copier)
         _copy_incidents(copier, template, incidents)
         _insert_incident_texts(copier, template)
         _insert_subscribers(copier, SUBSCRIBERS * companies)
@@ -269,6 +270,21 @@ def _copy_releases(copier: Copier, template: Rollback) -> None:
             SELECT gen_random_uuid(), '{copier.organisation}', environment, now() - i * interval '1 minute',
               1, 0, 90, '', ''
             FROM places, generate_series(1, {ROUNDS}) i WHERE environment <> '{template.environment_id}'"""
+    )
+
+
+def _link_releases(copier: Copier) -> None:
+    """Give each version of a service its own commit and a release, which its deployments share."""
+    release_id = "md5(service_id || version)"
+    unlinked = f"organisation_id = '{copier.organisation}' AND release_id IS NULL"
+    copier.cursor.execute(
+        f"""INSERT INTO deployments_release
+              (id, organisation_id, service_id, key, version, commit, image_digest, first_deployed_at)
+            SELECT {release_id}::uuid, organisation_id, service_id, 'commit:' || {release_id} || '00000000', version,
+              {release_id} || '00000000', '', min(deployed_at)
+            FROM deployments_deployment WHERE {unlinked} GROUP BY organisation_id, service_id, version;
+            UPDATE deployments_deployment SET release_id = {release_id}::uuid, commit = {release_id} || '00000000',
+              image_digest = '', is_linked = true WHERE {unlinked}"""
     )
 
 
