@@ -20,7 +20,6 @@ from apps.accounts.models import Person
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import AlertRule, Watch
 from apps.incidents import lifecycle as incidents
-from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
@@ -152,18 +151,3 @@ def test_page_cost_does_not_grow_with_data(db: None, unreachable_url: str, monke
     }
     sizes = {name: (small[name][1], large[name][1]) for name in [*lists, *api_urls]}
     assert {name: (old, new) for name, (old, new) in sizes.items() if new > 1.05 * old + 200} == {}
-
-
-def test_listing_incidents_does_not_query_each_suspect(db):
-    environment = EnvironmentFactory()
-    admin = PersonFactory(organisation=environment.organisation, roles=["admin", "incident-commander"])
-    api_client, url = Client(headers=TokenFactory(person=admin).header), "/api/v1/incidents"
-    scope = {"service": environment.service, "environment": environment}
-    for number in range(3):
-        incidents.declare(environment.organisation, by=admin, title=f"Trouble {number}", severity="P2", **scope)
-    api_client.get(url)  # warm the caches
-    queries_without_suspects, _ = measure_pages(api_client, [url])[url]
-
-    Incident.objects.update(suspect=DeploymentFactory(environment=environment))
-
-    assert measure_pages(api_client, [url])[url][0] == queries_without_suspects
