@@ -14,7 +14,7 @@ from statistics import median
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, When, prefetch_related_objects
+from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, Subquery, When, prefetch_related_objects
 from django.db.models.functions import Least
 from django.utils import timezone
 
@@ -220,10 +220,13 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     """Map each release of these deployments that was rolled back, or caused an incident, to its failure."""
     runs = _list_release_rollbacks(deployments)
     # The incidents that blame one of the deployments (their `suspect`) or led to one of those runs.
-    # `get_causes` omits incidents that say nothing about a release, such as drills and false alarms.
+    candidates = Incident.objects.filter(Q(suspect__in=deployments) | Q(pk__in={run.survivor_id for run in runs}))
+    # `get_causes` omits incidents that say nothing about a release, such as drills and false alarms. It gets a query
+    # without joins, because Postgres misjudges its cost and row count, and would make every join quadratic.
+    is_cause = Q(pk=Subquery(get_causes().filter(pk=OuterRef("pk")).order_by().values("pk")))
+    cause_ids = set(candidates.filter(is_cause).values_list("pk", flat=True))
     incidents = (
-        get_causes()
-        .filter(Q(suspect__in=deployments) | Q(pk__in={run.survivor_id for run in runs}))
+        Incident.objects.filter(pk__in=cause_ids)
         .annotate(suspect_release_id=F("suspect__release"))
         .select_related("service", "merged_into__service")
         .prefetch_related("affected_environments", "merged_into__affected_environments")
