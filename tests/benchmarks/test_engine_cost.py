@@ -73,6 +73,8 @@ def test_concurrent_rollbacks_succeed_without_losing_leases(team: Team, settings
     finally:
         for worker in workers:
             worker.stop()
+            for thread in worker.loop_threads:  # a periodic task still in progress would deadlock with the flush
+                thread.join()
         connections.close_all()
     summary = hundred.summarise(team, steps, started_at)
     assert summary.states == {"succeeded": rollbacks}
