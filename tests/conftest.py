@@ -41,7 +41,9 @@ pytest_plugins = [
     "tests.tiers",
     "tests.timing",
     "tests.live_failures",
+    "tests.budget",
     "tests.quick",
+    "tests.ci",
     "tests.strict_templates",
     "tests.task_errors",
 ]

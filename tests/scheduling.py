@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from functools import cached_property
+from itertools import groupby
 from typing import Any
 
 import pytest
@@ -39,8 +42,17 @@ WAITING_GROUPS = frozenset(
 WORKERS_PER_WAITING_GROUP = 3  # bin/test starts three workers per two cores, and two of them keep both cores busy
 
 
+def get_scope(nodeid: str) -> str:
+    """Return the test's entry in GROUPED_PATHS, or else its file."""
+    return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])
+
+
 class GroupedScheduling(LoadScopeScheduling):
     """Assigns each of GROUPED_PATHS to one process, and every other file to the next free one."""
+
+    def __init__(self, config: pytest.Config, log: Any) -> None:
+        config.option.loadscopereorder = False  # preserves the order of the tests
+        super().__init__(config, log)
 
     @property
     def nodes(self) -> list[WorkerController]:
@@ -55,7 +67,24 @@ class GroupedScheduling(LoadScopeScheduling):
         super()._assign_work_unit(node)
 
     def _split_scope(self, nodeid: str) -> str:
-        return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])
+        return get_scope(nodeid)
+
+
+class ConsecutiveScheduling(GroupedScheduling):
+    """Keeps only consecutive tests together, so that a file's optional tests do not overtake required ones."""
+
+    @cached_property
+    def _work_units(self) -> dict[str, str]:
+        """The name of each node ID's work unit."""
+        work_units: dict[str, str] = {}
+        counts = Counter[str]()
+        for scope, node_ids in groupby(self.collection, key=get_scope):
+            counts[scope] += 1
+            work_units |= dict.fromkeys(node_ids, scope if counts[scope] == 1 else f"{scope} ({counts[scope]})")
+        return work_units
+
+    def _split_scope(self, nodeid: str) -> str:
+        return self._work_units[nodeid]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -68,6 +97,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: Any, log: Any) -> GroupedScheduling:
-    """Use GroupedScheduling regardless of --dist, preserving the order of the tests."""
-    config.option.loadscopereorder = False
+    """Use GroupedScheduling regardless of --dist."""
     return GroupedScheduling(config, log)

@@ -1,7 +1,8 @@
 """Defines which tests each form of `bin/test` runs. The selection depends only on paths, markers and fixtures.
 
     bin/test             needs no root, Docker, Kubernetes or browser; see `is_in_default_tier`
-    bin/test --all       what CI runs: everything except EXTENDED_GROUPS
+    bin/test --all       everything except EXTENDED_GROUPS
+    bin/test --ci        --all within a time budget; see ci.py
     bin/test --extended  everything
     bin/test --quick     --all without system tests, within a time budget; see quick.py
     bin/test PATH        every test in PATH
@@ -181,7 +182,8 @@ NOT_RUN_MESSAGES = {
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add an option for each tier other than the default."""
     parser.addoption("--quick", action="store_true", help="no system tests, changed apps first, within a time budget")
-    parser.addoption("--all", action="store_true", help="run everything that CI runs")
+    parser.addoption("--all", action="store_true", help="run everything that CI runs, without a time budget")
+    parser.addoption("--ci", action="store_true", help="--all within a time budget, required tests first")
     parser.addoption("--extended", action="store_true", help="run everything, including the variants that CI omits")
 
 
@@ -198,7 +200,7 @@ def get_tier(config: pytest.Config) -> Tier:
     if config.getoption("extended") or has_explicit_paths(config):
         return Tier.EXTENDED
     # The recorded durations order the quick tier, which has tests that the default tier lacks.
-    if config.getoption("all") or config.getoption("record_durations", default=False):
+    if config.getoption("all") or config.getoption("ci") or config.getoption("record_durations", default=False):
         return Tier.ALL
     return Tier.DEFAULT
 
