@@ -41,17 +41,21 @@ def test_upgraded_schema_matches_fresh_database(demo: Demo) -> None:
     assert sorted(entry for entry in upgraded - fresh if not entry.startswith("permission ")) == []
 
 
-def test_configuration_becomes_the_first_baseline(demo: Demo) -> None:
+def test_upgrade_adds_no_unreviewed_change(release: Release, demo: Demo) -> None:
+    """An existing baseline is kept. Otherwise the configuration becomes the first one."""
+    metadata = release.load("release.json")
     database_url = environment.load(DataDir(demo.data_dir).environment)["DATABASE_URL"]
     selectors = json.dumps([{"kind": kind} for kind in EntryKind])
     with psycopg.connect(database_url) as upgraded_connection:
         rows = upgraded_connection.execute(
-            "SELECT b.authority, count(*) > 0, count(*) FILTER (WHERE approved IS DISTINCT FROM live)"
+            "SELECT b.authority, concat_ws(' ', entry.kind, entry.subject), approved IS DISTINCT FROM live"
             "  FROM accounts_organisation o JOIN approvals_baseline b ON b.organisation_id = o.id AND b.number = 1,"
-            "       compare_with_baseline(o.id, %s) GROUP BY 1",
+            "       compare_with_baseline(o.id, %s) AS entry (kind, subject)",
             [selectors],
-        )
-        assert rows.fetchall() == [("upgrade", True, 0)]
+        ).fetchall()
+    assert {authority for authority, _, _ in rows} == {metadata.get("first_baseline_authority", "upgrade")}
+    # Approvals in the other tests review some of the snapshot's own changes.
+    assert {entry for _, entry, is_unreviewed in rows if is_unreviewed} <= set(metadata.get("unreviewed_changes", []))
 
 
 def assert_history_is_readable(client: PortalApi, counts: dict[str, int]) -> None:
