@@ -11,10 +11,14 @@ from django.test import Client
 
 
 class FormReader(HTMLParser):
-    """Collects the action and the successful controls of the form with the ID "editor", in page order."""
+    """Collects the action and the successful controls of a form, in page order.
 
-    def __init__(self, page: str) -> None:
+    It reads the form with the ID "editor" or, with `any_form`, every form in `page`.
+    """
+
+    def __init__(self, page: str, *, any_form: bool = False) -> None:
         super().__init__()
+        self.any_form, self.html = any_form, page
         self.action = ""
         self.data = {}
         self.is_inside = False
@@ -24,12 +28,12 @@ class FormReader(HTMLParser):
     def handle_starttag(self, tag, attrs):
         attributes = dict(attrs)
         name = attributes.get("name")
-        if tag == "form" and attributes.get("id") == "editor":
-            self.is_inside, self.action = True, attributes["action"]
+        if tag == "form" and (self.any_form or attributes.get("id") == "editor"):
+            self.is_inside, self.action = True, attributes.get("action", "")
         elif tag == "option" and self.open_control:
             values = self.data[self.open_control]
             if not values or "selected" in attributes:
-                values[:] = [attributes["value"]]
+                values[:] = [attributes.get("value", "")]
         elif not name or not (self.is_inside or attributes.get("form") == "editor"):
             return
         elif tag in ("select", "textarea"):
@@ -48,6 +52,32 @@ class FormReader(HTMLParser):
         if tag in ("select", "textarea"):
             self.open_control = None
         self.is_inside &= tag != "form"
+
+
+def read_post_forms(page: str) -> list[FormReader]:
+    return [FormReader(form, any_form=True) for form in re.findall(r'(?s)<form[^>]*method="post".*?</form>', page)]
+
+
+class OpenForm:
+    """The first form with the named field on a page that stays open. `data` has what a browser would submit."""
+
+    def __init__(self, client: Client, url: str, field: str) -> None:
+        self.client, self.url, self.field = client, url, field
+        self._show(client.get(url))
+
+    def save(self, **values: object) -> int:
+        """Enter values, submit the form and return the status. A form that comes back replaces this one."""
+        response = self.client.post(self.url, self.data | values)
+        if response.status_code != 302:
+            self._show(response)
+        return response.status_code
+
+    def _show(self, response) -> None:
+        forms = [form for form in read_post_forms(response.text) if f'name="{self.field}"' in form.html]
+        assert forms, f"{self.url} returned {response.status_code} without the field {self.field}"
+        self.url, self.html = urljoin(self.url, forms[0].action), response.text
+        self.data = {name: [re.sub(r"\r?\n", "\r\n", text) for text in texts] for name, texts in forms[0].data.items()}
+        self.conflict_values = re.findall(r'class="conflict-value">([^<]*)', response.text)
 
 
 class EditorPage:

@@ -62,6 +62,7 @@ ALL_ONLY_PATHS = (
     "tests/adapters/contract/test_contract.py",
     "tests/adapters/contract/test_routing.py",
     "tests/security/test_canaries.py",
+    "tests/security/test_stale_forms.py",
     # Features with slow tests, in apps that keep their other tests in `bin/test`.
     "tests/client/playbooks",
     "tests/detection/test_large_alert_groups.py",

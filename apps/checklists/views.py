@@ -16,14 +16,18 @@ from apps.checklists import lifecycle
 from apps.checklists.models import Item
 from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import NotFoundError
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Reopen"))
 
 
-class ItemResultForm(forms.Form):
+class ItemResultForm(EditForm):
     """The result for an item, with an optional note and evidence."""
+
+    field_dependencies = {"note": "result", "evidence": "result"}
 
     result = forms.ChoiceField(label="Result", choices=RESULT_CHOICES, widget=forms.RadioSelect, initial=DONE)
     note = forms.CharField(label="Note", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 2}))
@@ -68,10 +72,11 @@ def check_off_item(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def check_off_item_with_note(request: Request, pk: UUID) -> HttpResponse:
     """Set an item's result with a note and evidence."""
     item = _get_item_or_404(request, pk)
-    form = ItemResultForm(request.POST)
+    form = ItemResultForm(request.POST, initial={"result": item.state})
     if not form.is_valid():
         return render(request, "checklists/item.html", _build_item_context(request, item, form), status=422)
     lifecycle.set_item_result(item, by=request.person, **form.cleaned_data)

@@ -27,6 +27,7 @@ from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["detection"])
@@ -121,6 +122,7 @@ def delete_monitor(request: Request, id: str) -> Status:
 
 
 @router.put("/monitors/{id}/triggers/{key}", response=MonitorResponse, summary="Set a trigger's mode")
+@with_edit_lock
 def update_monitor_trigger(request: Request, id: str, key: str, body: MonitorTriggerMode) -> MonitorResponse:
     """`off`: do nothing. `suggest`: request approval. `auto`: start automatically if pre-approved."""
     rest_api.require_scope(request, rest_api.WRITE)

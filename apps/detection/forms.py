@@ -7,10 +7,12 @@ from django.db.models import Exists, OuterRef
 from django.http import QueryDict
 
 from apps.accounts.models import Person
+from apps.core.editing.edit_form import EditForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
 from apps.detection.pre_approvals import PreApprovalTerms
+from apps.detection.trigger import MODE_LABELS
 from apps.incidents.models import Severity
 from apps.playbooks.editor import ListField
 from apps.providers import registry
@@ -156,11 +158,16 @@ class PreApprovalForm(forms.Form):
     every_minutes = forms.TypedChoiceField(label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int)
 
 
-class TriggerModeForm(forms.Form):
+class TriggerModeForm(EditForm):
     """The action to take when one of a watch's triggers is met."""
 
-    trigger = forms.CharField(required=False, strip=False)
-    mode = forms.CharField(required=False, strip=False)
+    trigger = forms.CharField(required=False, strip=False, widget=forms.HiddenInput)
+    mode = forms.CharField(
+        label="Action when triggered",
+        required=False,
+        strip=False,
+        widget=forms.Select(choices=list(MODE_LABELS.items())),
+    )
 
 
 class IncidentReportForm(forms.Form):

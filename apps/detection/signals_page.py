@@ -18,6 +18,7 @@ from apps.approvals.requests import find_ineligible_approvers, format_approver_n
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
+from apps.detection.forms import TriggerModeForm
 from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
@@ -44,6 +45,10 @@ class TriggerSummary:
     @property
     def mode_label(self) -> str:
         return MODE_LABELS[self.mode]
+
+    @cached_property
+    def mode_form(self) -> TriggerModeForm:
+        return TriggerModeForm(initial={"mode": self.mode})
 
     @property
     def description(self) -> str:

@@ -28,9 +28,10 @@ from apps.detection.forms import (
     WatchForm,
 )
 from apps.detection.models import AlertRule, Watch
-from apps.detection.trigger import MODE_LABELS
+from apps.detection.trigger import AUTO, MODE_LABELS
 from apps.incidents.views import get_internal_incident
 from apps.rollbacks.models import Rollback
+from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -113,10 +114,16 @@ def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
     """Set the action taken when one trigger is met."""
     watch = _get_watch_or_404(request, pk)
-    data = clean_or_raise(TriggerModeForm(request.POST))
+    may(request.person, PROPOSE, watch.environment).raise_if_denied()
+    form = TriggerModeForm(request.POST, initial={"mode": watch.modes.get(request.POST.get("trigger", ""), AUTO)})
+    if form.conflicts:
+        cancel_url = reverse("detection:automatic_rollbacks")
+        return render_conflict(request, form, title=f"Trigger in {watch.environment}", cancel_url=cancel_url)
+    data = clean_or_raise(form)
     watches.set_mode(watch, by=request.person, key=data["trigger"], mode=data["mode"])
     messages.success(request, f"Trigger action set to “{MODE_LABELS[data['mode']]}”.")
     return redirect("detection:automatic_rollbacks")

@@ -8,6 +8,7 @@ from django import forms
 from django.http import QueryDict
 
 from apps.accounts.models import Person
+from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import ROLES
@@ -22,7 +23,7 @@ from rollback_portal.text import join_names
 MAX_INELIGIBLE_ENVIRONMENTS = 10
 
 
-class PlanForm(forms.Form):
+class PlanForm(EditForm):
     """The date and the leader of a drill."""
 
     day = forms.DateField(label="Date", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))

@@ -32,6 +32,7 @@ from apps.drills.upcoming import list_upcoming
 from apps.incidents.permissions import may_declare
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -82,6 +83,7 @@ def drill_list(request: Request) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def plan_drill(request: Request, slug: str) -> HttpResponse:
     """Schedule a playbook's next drill. The page also has the forms for ad hoc and unattended drills."""
     may_declare(request.person).raise_if_denied()

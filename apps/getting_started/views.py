@@ -21,7 +21,7 @@ from apps.approvals.single_operator import may_work_alone
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.deployments.models import Environment
 from apps.deployments.services import change_environment
-from apps.deployments.views import MonitoringForm
+from apps.deployments.views import EditMonitoringForm
 from apps.getting_started import first_dry_run, provisioning
 from apps.getting_started.discovery import ResourceChoice, list_discovery_providers
 from apps.getting_started.forms import (
@@ -39,6 +39,7 @@ from apps.people.users import is_email_configured, send_and_report
 from apps.providers.models import RunnerState
 from apps.providers.views import call_with_form_errors, get_tile_query, list_selectable_runners, search_tiles
 from apps.releases.targets import import_releases, list_importable_releases
+from apps.web.edits import edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import resolve_reference
 
@@ -141,13 +142,14 @@ def create_approver(request: Request) -> HttpResponse:
 def update_monitoring(request: Request) -> HttpResponse:
     """Save an environment's paths, start-up time and schedule."""
     may(request.person, ADMINISTER).raise_if_denied()
-    environment = resolve_reference(Environment, request, "environment", pk=request.POST.get("environment", ""))
-    form = MonitoringForm(environment, request.POST)
-    if form.is_valid():
-        with capture_form_errors(form):
-            change_environment(environment, by=request.person, monitoring=form.get_monitoring_change())
-            messages.success(request, f"The monitoring settings of {environment} were saved.")
-            return redirect("getting_started:start")
+    with edit_lock(request):
+        environment = resolve_reference(Environment, request, "environment", pk=request.POST.get("environment", ""))
+        form = EditMonitoringForm(environment, request.POST)
+        if form.is_valid():
+            with capture_form_errors(form):
+                change_environment(environment, by=request.person, monitoring=form.get_monitoring_change())
+                messages.success(request, f"The monitoring settings of {environment} were saved.")
+                return redirect("getting_started:start")
     return _render_start_page(request, monitoring_form=form)
 
 
@@ -218,7 +220,7 @@ def _render_start_page(request: Request, **forms: BaseForm) -> HttpResponse:
         "import_candidates": import_candidates,
         "host_form": forms.get("host_form") or _build_form(request, "hosting"),
         "approver_form": ApproverForm(request.organisation),
-        "monitoring_form": MonitoringForm(environment),
+        "monitoring_form": EditMonitoringForm(environment),
         "has_metrics": environment is not None and not environment.connected_roles.isdisjoint(METRIC_ROLES),
         "may_work_alone": may_work_alone(request.person),
         "optional_roles": optional_roles,

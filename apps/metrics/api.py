@@ -26,6 +26,7 @@ from apps.metrics.schemas import (
 )
 from apps.metrics.selection import Selection, build_selection
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["metrics"])
@@ -118,6 +119,7 @@ def get_targets(request: Request) -> MetricTargetsResponse:
 
 
 @router.put("/targets", response=MetricTargetsResponse, summary="Set metric targets")
+@with_edit_lock
 def set_own_targets(request: Request, body: MetricTargetsUpdate) -> MetricTargetsResponse:
     """Metrics are compared with these targets from now on, unless a selected playbook defines its own."""
     rest_api.require_scope(request, rest_api.ADMIN)

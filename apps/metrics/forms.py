@@ -11,6 +11,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person, get_organisation_time_zone
 from apps.accounts.permissions import get_internal_visibility
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import InvalidInputError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Severity
@@ -93,7 +94,7 @@ def _find_preset(data: Mapping[str, object]) -> PeriodPreset | None:
     return next((preset for preset in PERIOD_PRESETS if preset.key == data.get("period")), DEFAULT_PRESET)
 
 
-class TargetsForm(forms.Form):
+class TargetsForm(EditForm):
     """One target per metric. An empty field means the default."""
 
     def __init__(self, data: Mapping[str, object] | None, *, current_targets: Mapping[str, MetricTarget]) -> None:

@@ -19,6 +19,7 @@ from apps.metrics.definitions import METRICS_BY_NAME
 from apps.metrics.delivery import build_delivery_metrics
 from apps.metrics.forms import MetricFilterForm, TargetsForm
 from apps.metrics.report import Report, build_report
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import csv_response, paginate_history
 
@@ -109,6 +110,7 @@ def metric_detail(request: Request, name: str) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_targets(request: Request) -> HttpResponse:
     metric_targets.may_set_targets(request.person).raise_if_denied()
     form = TargetsForm(request.POST or None, current_targets=metric_targets.get_effective_targets(request.organisation))

@@ -14,6 +14,7 @@ from pydantic import Field, JsonValue
 
 from apps.accounts.models import Person
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.webhooks import lifecycle, sending
 from apps.webhooks.models import MAX_NAME_LENGTH, WebhookDelivery, WebhookEndpoint
@@ -111,6 +112,7 @@ def get_webhook_endpoint(request: Request, id: str) -> WebhookEndpointResponse:
 
 
 @router.patch("/webhook-endpoints/{id}", response=WebhookEndpointResponse, summary="Update a webhook endpoint")
+@with_edit_lock
 def change_webhook_endpoint(request: Request, id: str, body: WebhookEndpointChange) -> WebhookEndpointResponse:
     """To use another URL, create a new endpoint."""
     person = _require_administrator(request)

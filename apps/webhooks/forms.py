@@ -2,6 +2,7 @@
 
 from django import forms
 
+from apps.core.editing.edit_form import EditForm
 from apps.webhooks.models import MAX_NAME_LENGTH
 from apps.webhooks.payloads import EVENT_NAMES
 from apps.webhooks.sending import MAX_URL_LENGTH
@@ -16,6 +17,10 @@ class WebhookForm(forms.Form):
         widget=forms.CheckboxSelectMultiple,
         error_messages={"required": "Select at least one event."},
     )
+
+
+class EditWebhookForm(EditForm, WebhookForm):
+    """An existing endpoint."""
 
 
 class NewWebhookForm(WebhookForm):

@@ -14,9 +14,10 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.authentication import require_recent_sign_in
 from apps.core.forms import capture_form_errors
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.webhooks import lifecycle, sending
-from apps.webhooks.forms import NewWebhookForm, WebhookForm
+from apps.webhooks.forms import EditWebhookForm, NewWebhookForm
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 
 
@@ -51,10 +52,11 @@ def show_endpoint(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_endpoint(request: Request, pk: UUID) -> HttpResponse:
     endpoint = _find_endpoint(request, pk)
     require_recent_sign_in(request, next_url=request.path)
-    form = WebhookForm(request.POST or None, initial={"name": endpoint.name, "events": endpoint.events})
+    form = EditWebhookForm(request.POST or None, initial={"name": endpoint.name, "events": endpoint.events})
     if form.is_valid():
         fields = form.cleaned_data
         with capture_form_errors(form):

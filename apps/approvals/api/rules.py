@@ -16,6 +16,7 @@ from apps.approvals.rules.matching import EnvironmentLike
 from apps.approvals.rules.scopes import EnvironmentModel
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, REQUEST_KINDS, SEVERITIES
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["rules"])
@@ -126,6 +127,7 @@ def get_rule(request: Request, id: str) -> RuleResponse:
 
 @router.post("/rules/{id}/changes", response={201: RuleChangeResponse}, summary="Update an approval rule")
 @rest_api.idempotent
+@with_edit_lock
 def create_rule_change(request: Request, id: str, body: NewRule) -> Status[RuleChangeResponse]:
     """The body replaces the whole rule. Another user must approve a waiver, or fewer or different approvers."""
     rest_api.require_scope(request, rest_api.ADMIN)

@@ -12,6 +12,7 @@ from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import EscalationTerms
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, PROCEDURE_IMPACTS, REQUEST_KINDS, SEVERITIES
+from apps.core.editing.edit_form import EditForm
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
 from apps.core.parsing.form_fields import DurationField
@@ -134,6 +135,10 @@ class RuleForm(forms.Form):
         form_fields_by_legacy_key = self.fields_by_error_field  # such as {"ladder": "escalation_policy"}
         legacy_fields = {key: self.cleaned_data[field] for key, field in form_fields_by_legacy_key.items()}
         return {**self.cleaned_data, **legacy_fields, "service": service_slug, "environment": environment_name}
+
+
+class EditRuleForm(EditForm, RuleForm):
+    """Edits a rule."""
 
 
 def get_rule_initial(rule: Rule) -> dict[str, object]:

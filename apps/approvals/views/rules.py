@@ -24,11 +24,12 @@ from apps.approvals.rules.descriptions import describe_conditions
 from apps.approvals.rules.overlaps import find_overlaps
 from apps.approvals.rules.removed_approvers import explain_self_approval_cooldown
 from apps.approvals.rules.slots import describe_requirement
-from apps.approvals.views.rule_forms import ApproverPreviewForm, RuleForm, get_rule_initial
+from apps.approvals.views.rule_forms import ApproverPreviewForm, EditRuleForm, RuleForm, get_rule_initial
 from apps.core.forms import capture_form_errors
 from apps.core.pickers.picker import Picker
 from apps.people.sign_in import get_next_url
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
@@ -88,15 +89,16 @@ def edit_rule(request: Request, pk: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     rule = rest_api.get_or_404(ACTIVE_RULES, request, pk=pk)
     pending_data = pop_pending_form(request, reverse("rules:change", args=[rule.pk]))
-    return _render_form(request, RuleForm(request.person, pending_data, initial=get_rule_initial(rule)), rule)
+    return _render_form(request, EditRuleForm(request.person, pending_data, initial=get_rule_initial(rule)), rule)
 
 
 @require_POST
+@with_edit_lock
 def update_rule(request: Request, pk: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     rule = rest_api.get_or_404(ACTIVE_RULES, request, pk=pk)
     require_recent_sign_in(request, next_url=reverse("rules:rule", args=[rule.pk]))
-    form = RuleForm(request.person, request.POST, initial=get_rule_initial(rule))
+    form = EditRuleForm(request.person, request.POST, initial=get_rule_initial(rule))
     if form.is_valid():
         with capture_form_errors(form):
             rule = rule_lifecycle.change_rule(rule, by=request.person, rule_input=form.get_rule_input())

@@ -21,6 +21,7 @@ from apps.notifications.models import ChatAccount
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["communications"])
@@ -78,6 +79,7 @@ def get_mention_policy(request: Request) -> MentionPolicyResponse:
 
 
 @router.put("/mention-policy", response=MentionPolicyResponse, summary="Update @channel mention settings")
+@with_edit_lock
 def set_mention_policy(request: Request, body: MentionPolicySettings) -> MentionPolicyResponse:
     """Applies to future incidents."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -104,6 +106,7 @@ def get_groups(request: Request, id: str) -> ChatGroupsResponse:
 
 
 @router.put("/connections/{id}/groups", response=ChatGroupsResponse, summary="Map roles to chat groups")
+@with_edit_lock
 def put_groups(request: Request, id: str, body: ChatGroupMapping) -> ChatGroupsResponse:
     """Replaces the mapping. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -138,6 +141,7 @@ def list_linked_incidents(
 
 
 @router.put("/incidents/{id}/linked-incidents", response=ExternalIncidentResponse, summary="Link an external incident")
+@with_edit_lock
 def set_linked_incident(request: Request, id: str, body: ExternalIncidentLink) -> ExternalIncidentResponse:
     """Updates that were waiting for this link are sent immediately."""
     rest_api.require_scope(request, rest_api.WRITE)

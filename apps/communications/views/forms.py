@@ -5,8 +5,10 @@ from __future__ import annotations
 from django import forms
 from django.http import QueryDict
 
-from apps.accounts.models import Person
+from apps.accounts.models import Organisation, Person
 from apps.approvals.views import CheckboxListField
+from apps.chat import role_mentions, threads
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.name_lists import parse_emails
 from apps.core.pickers.form_fields import PickerField, bind_pickers
@@ -67,7 +69,7 @@ class RouteForm(forms.Form):
         return field_name if field_name in self.fields else None
 
 
-class ChannelMentionForm(forms.Form):
+class ChannelMentionForm(EditForm):
     """The severities at which a new incident mentions the whole chat channel."""
 
     channel_severities = CheckboxListField(
@@ -77,11 +79,26 @@ class ChannelMentionForm(forms.Form):
         "Mention @here (active members)", Severity.choices, "Leave all unchecked to disable."
     )
 
+    def __init__(self, organisation: Organisation, data: QueryDict | None = None) -> None:
+        policy = threads.get_mention_policy(organisation.pk)
+        super().__init__(data, initial={name: getattr(policy, name) for name in self.base_fields})
 
-class ChatGroupsForm(forms.Form):
+
+class ChatGroupsForm(EditForm):
     """The chat group of each role, as one `role group` pair per line."""
 
-    groups = forms.CharField(required=False, strip=False)
+    groups = forms.CharField(
+        label="Role to group mapping",
+        required=False,
+        strip=False,
+        widget=forms.Textarea({"rows": 3, "placeholder": "engineering-lead S0614TZR7"}),
+        help_text="Enter one role and group ID per line. For unmapped roles, members are mentioned through their "
+        "linked accounts.",
+    )
+
+    def __init__(self, chat: Connection, data: QueryDict | None = None) -> None:
+        lines = [f"{role} {group}" for role, group in sorted(role_mentions.get_groups(chat).items())]
+        super().__init__(data, initial={"groups": "\n".join(lines)}, auto_id=f"%s-{chat.pk}")
 
     def clean_groups(self) -> dict[str, str]:
         """Parse lines such as "@engineering-lead S0123" into a mapping of role slugs to chat group IDs."""
@@ -91,8 +108,8 @@ class ChatGroupsForm(forms.Form):
         return {role.lstrip("@"): group for role, group in lines}
 
 
-class ExternalIncidentForm(forms.Form):
+class ExternalIncidentForm(EditForm):
     """A paging connection's ID, and the reference of an incident there."""
 
-    connection = forms.CharField(required=False, strip=False)
-    reference = forms.CharField(required=False, strip=False)
+    connection = forms.CharField(required=False, strip=False, widget=forms.HiddenInput)
+    reference = forms.CharField(label="Incident number, ID or URL", required=False, strip=False)

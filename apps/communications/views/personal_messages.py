@@ -7,22 +7,25 @@ from uuid import UUID
 from django import forms
 from django.contrib import messages
 from django.db import transaction
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
 from apps.accounts.authentication import describe_user_agent
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals.views import get_approval_request
 from apps.communications.approvals import reachability
 from apps.communications.sample_message import send_test_notification
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.notifications import people
 from apps.notifications.models import Device, PersonalChannel
 from apps.notifications.people import update_preferences
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -35,8 +38,10 @@ CHANNEL_CHOICES = [
 ]
 
 
-class NotificationSettingsForm(forms.Form):
+class NotificationSettingsForm(EditForm):
     """A person's notification channels, phone number and quiet hours."""
+
+    keep_if_omitted = ("phone",)
 
     channels = forms.MultipleChoiceField(
         label="Notification channels", choices=CHANNEL_CHOICES, required=False, widget=forms.CheckboxSelectMultiple
@@ -55,6 +60,15 @@ class NotificationSettingsForm(forms.Form):
         label="Quiet hours end", required=False, widget=forms.TimeInput({"type": "time"}, format="%H:%M")
     )
 
+    def __init__(self, person: Person, data: QueryDict | None = None) -> None:
+        initial = {
+            "channels": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
+            "phone": person.phone,
+            "quiet_from": person.quiet_from,
+            "quiet_until": person.quiet_until,
+        }
+        super().__init__(data, initial=initial)
+
 
 class PushSubscriptionForm(forms.Form):
     endpoint = forms.CharField(required=False, strip=False)
@@ -69,14 +83,15 @@ def notification_settings(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def save_notification_settings(request: Request) -> HttpResponse:
-    form = NotificationSettingsForm(request.POST)
+    person = Person.objects.get(pk=request.person.pk)  # reload it under the lock
+    form = NotificationSettingsForm(person, request.POST)
     if form.is_valid():
         try:
             with transaction.atomic():
                 phone = form.cleaned_data.pop("phone")
-                if "phone" in form.data:  # clients that omit the field leave it unchanged
-                    lifecycle.change_contact(request.person, phone=phone, by=request.person)
+                lifecycle.change_contact(request.person, phone=phone, by=request.person)
                 update_preferences(request.person, **form.cleaned_data)
         except InvalidInputError as error:
             form.add_error(error.extra.get("field"), error.message)
@@ -128,14 +143,8 @@ def notification_log(request: Request, pk: UUID) -> HttpResponse:
 
 def _render_settings(request: Request, form: NotificationSettingsForm | None = None, status: int = 200) -> HttpResponse:
     person = request.person
-    initial = {
-        "channels": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
-        "phone": person.phone,
-        "quiet_from": person.quiet_from,
-        "quiet_until": person.quiet_until,
-    }
     context = {
-        "form": form or NotificationSettingsForm(initial=initial),
+        "form": form or NotificationSettingsForm(person),
         "devices": people.list_active_devices(person),
         "application_server_key": people.get_application_server_key(),
         **reachability.get_person_context(person, viewer=person),

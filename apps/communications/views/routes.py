@@ -7,6 +7,7 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
@@ -27,6 +28,7 @@ from apps.status_pages.models import Route, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.status_pages.subscribers import SUBSCRIBER_KEY_PREFIX, count_emails_by_state
+from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -51,16 +53,8 @@ def route_list(request: Request) -> HttpResponse:
         return render(request, "communications/new_route.html", {"form": form}, status=422 if form.errors else 200)
 
     active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
-    mention_policy = threads.get_mention_policy(request.organisation.pk)
-    mention_form = ChannelMentionForm(
-        initial={
-            "channel_severities": mention_policy.channel_severities,
-            "here_severities": mention_policy.here_severities,
-        }
-    )
-    role_groups_by_chat = [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)]
     context = {
-        "mention_form": mention_form,
+        "mention_form": ChannelMentionForm(request.organisation),
         "channels": search_list(
             request,
             get_channel_inventory(request.person),
@@ -69,7 +63,7 @@ def route_list(request: Request) -> HttpResponse:
             plural="channels",
             page_param="channels_page",
         ),
-        "chats": role_groups_by_chat,
+        "chats": [(chat, ChatGroupsForm(chat)) for chat in _list_chats_with_groups(request)],
         "routes": search_queryset(
             request,
             active_routes.select_related("connection", "service", "client"),
@@ -91,9 +85,13 @@ def _list_chats_with_groups(request: Request) -> list[Connection]:
 
 
 @require_POST
+@with_edit_lock
 def save_mention_policy(request: Request) -> HttpResponse:
     """Set the severities at which whole channels are mentioned."""
-    form = ChannelMentionForm(request.POST)
+    may(request.person, ADMINISTER).raise_if_denied()
+    form = ChannelMentionForm(request.organisation, request.POST)
+    if form.conflicts:
+        return render_conflict(request, form, title="@channel mentions", cancel_url=reverse("communications:routes"))
     if not form.is_valid():
         raise InvalidInputError("Select severities from the list. Nothing was changed.")
     threads.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
@@ -102,9 +100,16 @@ def save_mention_policy(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
     chat = get_or_404(Connection, request, pk=pk)
-    groups = clean_or_raise(ChatGroupsForm(request.POST))["groups"]
+    may(request.person, ADMINISTER).raise_if_denied()
+    form = ChatGroupsForm(chat, request.POST)
+    if form.conflicts:
+        return render_conflict(
+            request, form, title=f"User groups in {chat.name}", cancel_url=reverse("communications:routes")
+        )
+    groups = clean_or_raise(form)["groups"]
     role_mentions.set_groups(chat, by=request.person, groups=groups)
     messages.success(request, "Chat groups saved. They take effect with the next internal update.")
     return redirect("communications:routes")
@@ -150,18 +155,29 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
         "latest_update": latest_update,
         "unnotified_routes": unnotified_routes,
         "may_post_update": may_post_update(request.person, incident),
-        "linked_incidents": pagerduty_incidents.list_references(incident),
+        "linked_incidents": [
+            (link, ExternalIncidentForm(initial={"reference": link["reference"]}))
+            for link in pagerduty_incidents.list_references(incident)
+        ],
         "email_counts": count_emails_by_state(incident.pk),
     }
     return render_incident_page(request, "communications/notification_log.html", incident, context)
 
 
 @require_POST
+@with_edit_lock
 def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
     """Link the incident to a PagerDuty incident."""
     incident = get_internal_incident(request, pk)
-    data = clean_or_raise(ExternalIncidentForm(request.POST))
-    connection = get_or_404(Connection, request, pk=data["connection"])
+    connection = get_or_404(Connection, request, pk=request.POST.get("connection", ""))
+    may_post_update(request.person, incident).raise_if_denied()
+    form = ExternalIncidentForm(
+        request.POST, initial={"reference": pagerduty_incidents.get_reference(incident, connection)}
+    )
+    if form.conflicts:
+        cancel_url = reverse("communications:delivery_log", args=[pk])
+        return render_conflict(request, form, title=f"Incident in {connection.name}", cancel_url=cancel_url)
+    data = clean_or_raise(form)
     try:
         external_incident = pagerduty_incidents.link_external_incident(
             incident, connection, data["reference"], by=request.person

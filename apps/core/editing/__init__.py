@@ -1,1 +1,1 @@
-"""Concurrent editing of JSON-like documents: three-way merge, authorship, and the forms that use them."""
+"""Concurrent editing: `EditForm` merges plain forms by field, and `MergingForm` merges JSON-like documents."""

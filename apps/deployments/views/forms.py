@@ -11,6 +11,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.rules import ENVIRONMENT_KINDS, PRODUCTION
+from apps.core.editing.edit_form import EditForm
 from apps.core.parsing import ParseError
 from apps.core.parsing.form_fields import DurationField
 from apps.core.parsing.name_lists import parse_identifiers, parse_names
@@ -95,8 +96,10 @@ class ServiceForm(forms.Form):
         return call_with_form_errors(self, lambda: lifecycle.create_service(organisation, by=by, **self.cleaned_data))
 
 
-class EditServiceForm(ServiceForm):
+class EditServiceForm(EditForm, ServiceForm):
     """Edits a service."""
+
+    keep_if_omitted = ("slug",)
 
     slug = forms.CharField(
         max_length=60,
@@ -129,10 +132,6 @@ class EditServiceForm(ServiceForm):
             for dependency in list_dependencies(service, person)
         ]
         super().__init__(data, initial=initial)
-
-        # Older clients do not send the slug, so accept a submission without that field.
-        is_slug_omitted = self.is_bound and "slug" not in self.data
-        self.fields["slug"].required = not is_slug_omitted
         components_field = cast(NamesField, self.fields["parts"])
         components_field.known_names = {component.name for component in components}
 
@@ -146,7 +145,6 @@ class EditServiceForm(ServiceForm):
                 services_by_name[name.casefold()] = other_service
 
         values = dict(self.cleaned_data)
-        values["slug"] = values["slug"] or None  # None leaves it unchanged
         values["components"] = values.pop("parts")  # the form field has an older name
         dependency_lines = values.pop("dependencies")
         dependencies = [parse_dependency(line, services_by_name) for line in dependency_lines]
@@ -242,8 +240,11 @@ class EnvironmentForm(MonitoringForm):
         return {role: self.cleaned_data[name] for role, name in field_names.items() if name in self.fields}
 
 
-class EditEnvironmentForm(EnvironmentForm):
+class EditEnvironmentForm(EditForm, EnvironmentForm):
     """Edits an environment."""
+
+    keep_if_omitted = ("name", "requires_verification_in")
+    field_dependencies = {"monitoring_headers": "public_url"}  # never send secrets to a URL that the user did not see
 
     name = forms.CharField(
         max_length=60,
@@ -271,10 +272,6 @@ class EditEnvironmentForm(EnvironmentForm):
         # An unrecognised kind counts as production, so show it as such.
         initial["kind"] = PRODUCTION if environment.is_production else environment.kind
         super().__init__(environment.organisation, data, initial, environment)
-
-        # Older clients do not send the name, so accept a submission without that field.
-        is_name_omitted = self.is_bound and "name" not in self.data
-        self.fields["name"].required = not is_name_omitted
         self._add_requirement_field(environment)
 
     def _add_requirement_field(self, environment: Environment) -> None:
@@ -294,21 +291,18 @@ class EditEnvironmentForm(EnvironmentForm):
 
     def update(self, environment: Environment, by: Person) -> Environment | None:
         """Update the environment, or add the errors to the form and return None."""
-        # Submitting this field empty removes the requirement. Omitting it keeps the current value.
-        has_requirement_field = "requires_verification_in" in self.data
-        verification_environment = self.cleaned_data.get("requires_verification_in")
         return call_with_form_errors(
             self,
             lambda: lifecycle.change_environment(
                 environment,
                 by=by,
-                name=self.cleaned_data["name"] or None,
+                name=self.cleaned_data["name"],
                 kind=self.cleaned_data["kind"] or None,
                 public_url=self.cleaned_data["public_url"],
                 version_endpoint=self._get_version_endpoint(),
                 connections=self._get_selected_connections(),
                 verification_minutes=self.cleaned_data["verification_minutes"],
-                requires_verification_in=verification_environment if has_requirement_field else "unchanged",
+                requires_verification_in=self.cleaned_data.get("requires_verification_in", "unchanged"),
                 requires_rollback_readiness=self.cleaned_data["requires_rollback_readiness"],
                 monitoring=self.get_monitoring_change(),
             ),

@@ -8,6 +8,7 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
+from apps.core.editing.edit_form import EditForm
 from apps.deployments.models import (
     MAX_INTERVAL_SECONDS,
     MAX_PATHS,
@@ -128,6 +129,10 @@ class MonitoringForm(forms.Form):
             is_continuous=values["monitoring_continuous"],
             headers=values["monitoring_headers"] or ({} if values["remove_headers"] else None),
         )
+
+
+class EditMonitoringForm(EditForm, MonitoringForm):
+    """Edits only the monitoring settings of an environment."""
 
 
 def _format_number(value: float) -> str:

@@ -44,6 +44,7 @@ from apps.timeline import entries
 from apps.timeline.live import get_resume_seq
 from apps.timeline.schemas import TimelineEventResponse
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.search import parse_query
 
@@ -221,6 +222,7 @@ def get_incident(request: Request, id: str) -> VisibleIncident:
 
 
 @router.patch("/incidents/{id}", response=VisibleIncident, summary="Update an incident")
+@with_edit_lock
 def correct_incident(request: Request, id: str, body: IncidentUpdate) -> VisibleIncident:
     """Corrects an incident, even a resolved one. The audit log keeps the original values, and no email is sent.
 

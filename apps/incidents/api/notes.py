@@ -16,6 +16,7 @@ from apps.incidents.models import Attachment, Note
 from apps.incidents.timeline import notes
 from apps.incidents.views.notes import build_download_response, read_uploads
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
@@ -86,6 +87,7 @@ def create_note(request: Request, id: str, body: NewNote) -> Status[NoteResponse
 
 @router.post("/notes/{id}/corrections", response={201: NoteResponse}, summary="Edit your note")
 @rest_api.idempotent
+@with_edit_lock
 def create_correction(request: Request, id: str, body: NewNote) -> Status[NoteResponse]:
     """Replaces the note's text. The audit log keeps the previous text."""
     rest_api.require_scope(request, rest_api.WRITE)

@@ -22,6 +22,7 @@ from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
 from apps.incidents.models import Client, Incident
 from apps.web import rest_api
 from apps.web.bulk_import import OPENAPI_REQUEST_BODY, ImportOptions, ImportResponse, handle_import
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
@@ -83,6 +84,7 @@ def list_severities(request: Request, listing: Query[rest_api.Listing]) -> rest_
 
 
 @router.put("/severities/{severity}", response=SeverityDefinitionResponse, summary="Update a severity definition")
+@with_edit_lock
 def define_severity(request: Request, severity: str, body: SeverityDefinitionUpdate) -> SeverityDefinitionResponse:
     """The definition is shown wherever a severity is selected."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -102,6 +104,7 @@ def list_clients(request: Request, listing: Query[rest_api.Listing]) -> rest_api
 
 
 @router.put("/clients", response=rest_api.Page[ClientResponse], summary="Replace the client list")
+@with_edit_lock
 def name_clients(request: Request, body: ClientNames) -> rest_api.Page[ClientResponse]:
     """Replaces the whole list. Removed clients remain on the incidents in which they were marked."""
     rest_api.require_scope(request, rest_api.ADMIN)
@@ -123,6 +126,7 @@ def import_clients(request: Request, options: Query[ImportOptions]) -> ImportRes
 @router.put(
     "/incidents/{id}/affected", response=VisibleIncident, summary="Set affected environments, components and clients"
 )
+@with_edit_lock
 def set_affected(request: Request, id: str, body: IncidentScopeUpdate) -> VisibleIncident:
     """Replaces each list in the request. Components are named on the status page; clients never are."""
     rest_api.require_scope(request, rest_api.WRITE)

@@ -18,10 +18,12 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_incident(request: Request, pk: UUID) -> HttpResponse:
     """Correct an incident's details, even after it is resolved."""
     incident = get_internal_incident(request, pk)
@@ -37,6 +39,7 @@ def edit_incident(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_severity(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     if request.method == "GET":
@@ -52,6 +55,7 @@ def update_severity(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_commander(request: Request, pk: UUID) -> HttpResponse:
     """Take command of the incident, or assign another commander."""
     incident = get_internal_incident(request, pk)
@@ -73,6 +77,7 @@ def update_commander(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_cause(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     if request.method == "GET":

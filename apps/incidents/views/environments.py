@@ -8,10 +8,12 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
@@ -20,11 +22,12 @@ from apps.deployments.models import Environment
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.environment_status import list_statuses
 from apps.incidents.impact.scope_changes import ImpactChange
-from apps.incidents.models import IMPACT_BY_SEVERITY, ImpactLevel, Incident
+from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -54,7 +57,7 @@ class AddEnvironmentsForm(forms.Form):
         self.fields["impact"].choices = _list_impact_choices(incident)  # type: ignore[attr-defined]
 
 
-class MoveForm(forms.Form):
+class MoveForm(EditForm):
     """Selects the new primary environment."""
 
     environment = PickerField(
@@ -95,11 +98,17 @@ def add_environments(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpResponse:
     """Set an environment's impact, or mark it as recovered."""
     incident = get_internal_incident(request, pk)
     environment = _get_environment(request, environment_id)
-    impact = clean_or_raise(ImpactForm(request.POST))["impact"]
+    rows = {row.environment_id: row for row in scope.list_affected_environments(incident)}
+    form = _build_impact_form(incident, rows.get(environment.pk), request.POST)
+    if form.conflicts:
+        cancel_url = reverse("incidents:environments", args=[pk])
+        return render_conflict(request, form, title=f"Impact on {environment}", cancel_url=cancel_url)
+    impact = clean_or_raise(form)["impact"]
     if impact == RECOVERED:
         change = ImpactChange(environment, recovered=True)
     elif incident.resolved_at:  # recovery cannot change after the incident is resolved
@@ -125,6 +134,7 @@ def remove_environment(request: Request, pk: UUID, environment_id: UUID) -> Http
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def move_incident(request: Request, pk: UUID) -> HttpResponse:
     """Change the incident's primary environment."""
     incident = get_internal_incident(request, pk)
@@ -145,6 +155,20 @@ def _get_environment(request: Request, environment_id: UUID) -> Environment:
     return get_or_404(Environment.objects.select_related("service"), request, pk=environment_id)
 
 
+def _build_impact_form(
+    incident: Incident, affected: AffectedEnvironment | None, data: QueryDict | None = None
+) -> ImpactForm:
+    choices = _list_impact_choices(incident)
+    impact = affected.impact if affected else ""
+    if not incident.resolved_at:
+        choices.append((RECOVERED, "Recovered"))
+        if affected and affected.recovered_at:
+            impact = RECOVERED
+    form = ImpactForm(data, initial={"impact": impact})
+    form.fields["impact"].widget.choices = choices
+    return form
+
+
 def _redirect_to_list(request: Request, pk: UUID, message: str) -> HttpResponse:
     messages.success(request, message)
     return redirect("incidents:environments", pk=pk)
@@ -153,7 +177,9 @@ def _redirect_to_list(request: Request, pk: UUID, message: str) -> HttpResponse:
 def _render_page(request: Request, incident: Incident, status: int = 200) -> HttpResponse:
     context = {
         "may_lead": may_lead(request.person, incident),
-        "rows": [(row, may_declare(request.person, row.environment)) for row in list_statuses(incident)],
-        "impact_choices": _list_impact_choices(incident),
+        "rows": [
+            (row, may_declare(request.person, row.environment), _build_impact_form(incident, row.affected))
+            for row in list_statuses(incident)
+        ],
     }
     return render_incident_page(request, "incidents/environments.html", incident, context, status=status)

@@ -11,6 +11,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
+from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
 from apps.deployments.models import Environment, ServiceComponent
@@ -118,6 +119,10 @@ class NoteForm(forms.Form):
     )
 
 
+class EditNoteForm(EditForm, NoteForm):
+    """Corrects a note."""
+
+
 class TimelineFilterForm(forms.Form):
     group = forms.ChoiceField(
         label="Event type",
@@ -154,7 +159,9 @@ class TimelineFilterForm(forms.Form):
         return None
 
 
-class SeverityForm(forms.Form):
+class SeverityForm(EditForm):
+    field_dependencies = {"reason": "severity", "judged_with": "severity"}
+
     severity = forms.ChoiceField(label="Severity", choices=Severity.choices)
     reason = forms.CharField(label="Reason", max_length=500, required=False)
     judged_with = MultiplePickerField(label="Assessed with", required=False, help_text="Recorded in the timeline.")
@@ -167,7 +174,9 @@ class SeverityForm(forms.Form):
         field.choices = terms.get_severity_choices(incident.organisation_id)
 
 
-class EditIncidentForm(forms.Form):
+class EditIncidentForm(EditForm):
+    keep_if_omitted = ("resolved_at",)
+
     title = forms.CharField(
         label="Title", max_length=200, help_text="Used as the subject of future emails. Earlier emails are not resent."
     )
@@ -191,9 +200,7 @@ class EditIncidentForm(forms.Form):
         super().__init__(data, initial=initial, auto_id="right_%s")
         if incident.impact_changed_at is None:  # the current impact already applies from the start
             del self.fields["impact_started_at"]
-        # A form that was opened before someone resolved the incident is submitted without the field.
-        was_opened_before_resolution = bool(data and "resolved_at" not in data)
-        if incident.resolved_at is None or was_opened_before_resolution:
+        if incident.resolved_at is None:
             del self.fields["resolved_at"]
 
     def get_changed_values(self) -> dict[str, Any]:
@@ -201,7 +208,7 @@ class EditIncidentForm(forms.Form):
         return {name: self.cleaned_data[name] for name in self.changed_data}
 
 
-class CommanderForm(forms.Form):
+class CommanderForm(EditForm):
     commander = PickerField(label="Commander")
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
@@ -214,7 +221,7 @@ class CommanderForm(forms.Form):
         return "commander" not in self.data
 
 
-class AffectedForm(forms.Form):
+class AffectedForm(EditForm):
     """Selects the affected components and clients."""
 
     parts = forms.ModelMultipleChoiceField(
@@ -283,8 +290,10 @@ class AffectedForm(forms.Form):
         return impacts
 
 
-class CauseForm(forms.Form):
+class CauseForm(EditForm):
     """Selects the release that caused the incident."""
+
+    field_dependencies = {"reason": "suspect"}
 
     suspect = PickerField(label="Suspect release", required=False, empty="Not caused by a release")
     reason = forms.CharField(label="Evidence", max_length=500, required=False)
@@ -324,7 +333,7 @@ class ReopenForm(forms.Form):
     )
 
 
-class PrivacyRiskForm(forms.Form):
+class PrivacyRiskForm(EditForm):
     """Whether personal data or compliance is at risk."""
 
     at_risk = forms.CharField(
@@ -339,7 +348,7 @@ class PrivacyRiskForm(forms.Form):
         return bool(self.cleaned_data["at_risk"] == "yes")
 
 
-class ImpactForm(forms.Form):
+class ImpactForm(EditForm):
     """An environment's impact level, or that it has recovered."""
 
-    impact = forms.CharField(required=False, strip=False)
+    impact = forms.CharField(required=False, strip=False, widget=forms.Select)

@@ -33,6 +33,7 @@ from apps.incidents.views.forms import (
 from apps.incidents.views.list_filters import IncidentFilterForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline.entries import MAX_SEQ, parse_int_param
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_pinned_first
 
@@ -78,13 +79,15 @@ def incident_timeline_page(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_privacy_risk(request: Request, pk: UUID) -> HttpResponse:
     """Set whether personal data or compliance is at risk."""
     incident = get_internal_incident(request, pk)
-    if request.method == "GET":
-        form = PrivacyRiskForm(initial={"at_risk": "yes" if incident.privacy_at_risk else "no"})
+    initial = {"at_risk": "yes" if incident.privacy_at_risk else "no"}
+    form = PrivacyRiskForm(request.POST if request.method == "POST" else None, initial=initial)
+    if not form.is_bound or form.conflicts:
         return render_action_form(request, incident, form, "Set privacy risk")
-    at_risk = clean_or_raise(PrivacyRiskForm(request.POST))["at_risk"]
+    at_risk = clean_or_raise(form)["at_risk"]
     lifecycle.set_privacy_risk(incident, by=request.person, at_risk=at_risk)
     risk_label = "at risk" if at_risk else "not at risk"
     return _redirect_with_success(request, pk, f"Personal data or compliance marked as {risk_label}.")
@@ -99,12 +102,15 @@ def confirm_reassessment(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_affected(request: Request, pk: UUID) -> HttpResponse:
     """Set the affected components and clients."""
     incident = get_internal_incident(request, pk)
     if request.method == "GET":
         return render_action_form(request, incident, AffectedForm(incident=incident), "Set components and clients")
     form = AffectedForm(request.POST, incident=incident)
+    if form.conflicts:
+        return render_action_form(request, incident, form, "Set components and clients")
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")
     components = form.cleaned_data.get("parts")

@@ -16,9 +16,10 @@ from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.timeline import notes
-from apps.incidents.views.forms import NoteForm
+from apps.incidents.views.forms import EditNoteForm, NoteForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
 from apps.timeline.audit_log import get_events_about
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -45,11 +46,12 @@ def submit_note(request: Request, incident: Incident, form: Form) -> str:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def note_detail(request: Request, pk: UUID, note_id: UUID) -> HttpResponse:
     """Show a note's version history, and a correction form for its author."""
     incident = get_internal_incident(request, pk, allow_merged=True)
     note = get_or_404(Note.objects.select_related("author").filter(incident=incident), request, pk=note_id)
-    form = NoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
+    form = EditNoteForm(request.POST or None, initial={"text": note.text, "occurred_at": note.occurred_at})
     if form.is_valid():
         # None keeps the stored time.
         occurred_at = form.cleaned_data["occurred_at"] if "occurred_at" in form.changed_data else None

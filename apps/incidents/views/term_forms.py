@@ -9,6 +9,7 @@ from django.db import transaction
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Person
+from apps.core.editing.edit_form import EditForm
 from apps.core.parsing.form_fields import DurationField
 from apps.deployments.views import NamesField
 from apps.incidents.lifecycle import terms
@@ -17,7 +18,7 @@ from apps.incidents.models import Severity
 DEFINITION_FIELDS = ("name", "meaning", "respond_minutes")
 
 
-class SeveritiesForm(forms.Form):
+class SeveritiesForm(EditForm):
     def __init__(self, organisation: Organisation, data: QueryDict | None = None) -> None:
         self.organisation = organisation
         initial = {}
@@ -37,6 +38,10 @@ class SeveritiesForm(forms.Form):
         """Each severity with its three fields."""
         return [(severity, [self[f"{severity}_{name}"] for name in DEFINITION_FIELDS]) for severity in Severity.values]
 
+    def get_conflict_label(self, name: str) -> str:
+        severity, _, _ = name.partition("_")
+        return f"{severity}: {self[name].label}"
+
     @transaction.atomic
     def save(self, by: Person) -> None:
         """Save all four definitions atomically. Raises `ForbiddenError` or `InvalidInputError`."""
@@ -45,7 +50,7 @@ class SeveritiesForm(forms.Form):
             terms.define_severity(self.organisation, by=by, severity=severity, **values)
 
 
-class ClientsForm(forms.Form):
+class ClientsForm(EditForm):
     names = NamesField(
         label="Clients",
         required=False,

@@ -12,6 +12,7 @@ from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
 from apps.incidents.lifecycle.terms import list_clients, list_severity_definitions, set_clients
 from apps.incidents.views.term_forms import ClientsForm, SeveritiesForm
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 
@@ -22,6 +23,7 @@ def severities_and_clients(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def define_severities(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     form = SeveritiesForm(request.organisation, request.POST)
@@ -34,6 +36,7 @@ def define_severities(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_clients(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     form = ClientsForm(request.organisation, request.POST)

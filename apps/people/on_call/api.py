@@ -17,6 +17,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.people.on_call import rotations, schedule
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["people"])
@@ -121,6 +122,7 @@ def list_on_call(request: Request, listing: Query[rest_api.Listing]) -> rest_api
 
 
 @router.put("/on-call/{duty}", response=rest_api.Page[RotationResponse], summary="Set an on-call schedule")
+@with_edit_lock
 def set_rotation(request: Request, duty: str, body: NewRotation) -> rest_api.Page[RotationResponse]:
     """`duty` is primary, secondary or manager. Requires the `admin` scope.
 

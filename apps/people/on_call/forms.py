@@ -11,6 +11,7 @@ from django.http import QueryDict
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role, Rotation
+from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Picker
@@ -27,7 +28,7 @@ DEFAULT_ROLE_BY_DUTY = {
 }
 
 
-class RotationForm(forms.Form):
+class RotationForm(EditForm):
     """The members of a rotation, their order and the handover time."""
 
     role = forms.ModelChoiceField(
@@ -84,13 +85,18 @@ class RotationForm(forms.Form):
     def _add_person_fields(self, person_ids: list[UUID], people_picker: Picker) -> None:
         """Add a field for each member, and some empty ones, at the top of the form."""
         people_picker.preload(person_ids)
-        for position in range(len(person_ids) + EXTRA_PERSON_FIELDS):
+        field_count = len(person_ids) + EXTRA_PERSON_FIELDS
+        while f"person_{field_count}" in self.data:  # the rotation was longer when the page was opened
+            field_count += 1
+        for position in range(field_count):
             name = f"person_{position}"
             label = f"User {position + 1}"
             person_id = person_ids[position] if position < len(person_ids) else None
             self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=person_id)
             bind_pickers(self, **{name: people_picker})
-        self.order_fields([name for name in self.fields if name.startswith("person_")])
+        person_fields = [name for name in self.fields if name.startswith("person_")]
+        self.order_fields(person_fields)
+        self.field_groups = {"Users and first shift": [*person_fields, "first_day"]}
 
     def get_rotation_fields(self) -> dict[str, Any]:
         """Return the keyword arguments for `set_rotation`. A person selected twice is listed once."""

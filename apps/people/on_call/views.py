@@ -22,6 +22,7 @@ from apps.core.pickers.picker import Picker
 from apps.people.on_call import rotations, schedule, shift_calendar
 from apps.people.on_call.forms import OverrideForm, RotationForm
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
@@ -57,6 +58,7 @@ def on_call_schedule(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def set_rotation(request: Request, duty: str) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     _require_valid_duty(duty)

@@ -15,6 +15,7 @@ from apps.people.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.people.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
 from apps.web import rest_api
 from apps.web.bulk_import import OPENAPI_REQUEST_BODY, DatedImportOptions, ImportResponse, handle_import
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["people"])
@@ -75,6 +76,7 @@ def get_working_days(request: Request) -> BusinessCalendarResponse:
 
 
 @router.put("/business-days", response=BusinessCalendarResponse, summary="Set the business calendar")
+@with_edit_lock
 def set_working_days(request: Request, body: HolidayCalendarUpdate) -> BusinessCalendarResponse:
     """Requires the `admin` scope. Existing due dates do not change."""
     rest_api.require_scope(request, rest_api.ADMIN)

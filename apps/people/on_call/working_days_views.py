@@ -13,17 +13,19 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
+from apps.core.editing.edit_form import EditForm
 from apps.core.forms import capture_form_errors
 from apps.core.parsing import ParseError
 from apps.core.parsing.date_ranges import parse_date_range
 from apps.core.parsing.name_lists import split_lines
 from apps.people.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 ONE_YEAR = timedelta(days=365)
 
 
-class CalendarForm(forms.Form):
+class CalendarForm(EditForm):
     """The holiday region and its exceptions."""
 
     fields_by_error_field = {"worked": "extra_working_days"}
@@ -70,8 +72,10 @@ def holiday_list(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_calendar(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
+    request.organisation.refresh_from_db(fields=["holiday_region"])  # it was loaded before the lock
     form = CalendarForm(get_calendar(request.organisation), request.POST)
     if form.is_valid():
         with capture_form_errors(form):

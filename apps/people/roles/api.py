@@ -23,6 +23,7 @@ from apps.people.roles.schemas import (
     annotate_holder_ids,
 )
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["people"])
@@ -110,6 +111,7 @@ def create_role(request: Request, body: NewRole) -> Status[RoleResponse]:
 
 
 @router.patch("/roles/{slug}", response=ChangedRoleResponse, summary="Update a role")
+@with_edit_lock
 def change_role(request: Request, slug: str, body: RoleChange) -> ChangedRoleResponse:
     """Permission changes apply from each member's next request."""
     role = _get_role_for_update(request, slug)
@@ -138,6 +140,7 @@ def set_grant(request: Request, slug: str, body: RoleGrantChange) -> ChangedRole
 
 
 @router.put("/roles/{slug}/backup-approvers", response=ChangedRoleResponse, summary="Set a role's backup approvers")
+@with_edit_lock
 def set_backup_approvers(request: Request, slug: str, body: BackupApproversChange) -> ChangedRoleResponse:
     """Replaces the whole ordered list. An empty list removes all backup approvers."""
     role = _get_role_for_update(request, slug)
@@ -168,6 +171,7 @@ def delete_holding(request: Request, id: str, slug: str) -> PersonResponse:
 
 
 @router.put("/people/{id}/contact", response=PersonResponse, summary="Update a user's contact details")
+@with_edit_lock
 def set_contact(request: Request, id: str, body: ContactChange) -> PersonResponse:
     """Updating your own details requires the `write` scope. Administrators can update any user with `admin`."""
     actor = rest_api.require_person(request)

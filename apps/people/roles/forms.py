@@ -7,6 +7,7 @@ from django.http import QueryDict
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
+from apps.core.editing.edit_form import EditForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.web.pickers import get_picker
 
@@ -39,6 +40,11 @@ class RoleForm(forms.Form):
     )
 
 
+class EditRoleForm(EditForm, RoleForm):
+    def __init__(self, role: Role, data: QueryDict | None = None) -> None:
+        super().__init__(data, initial={name: getattr(role, name) for name in self.base_fields}, auto_id="role_%s")
+
+
 class GrantForm(forms.Form):
     """A role's permissions in a single service or environment."""
 
@@ -56,7 +62,7 @@ class GrantForm(forms.Form):
         bind_pickers(self, scope=get_picker("places", person))
 
 
-class SubstitutesForm(forms.Form):
+class SubstitutesForm(EditForm):
     """The ordered substitutes of a role."""
 
     def __init__(self, role: Role, person: Person, data: QueryDict | None = None) -> None:
@@ -70,6 +76,7 @@ class SubstitutesForm(forms.Form):
             initial = substitute_ids[index] if index < len(substitute_ids) else None
             self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=initial)
             bind_pickers(self, **{name: people_picker})
+        self.field_groups = {"Backup approvers": list(self.fields)}
 
     @property
     def selected_people(self) -> list[Person]:

@@ -16,8 +16,9 @@ from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.forms import capture_form_errors
 from apps.core.list_pages import search_list
 from apps.people.roles import changes, pages
-from apps.people.roles.forms import GrantForm, RoleForm, SubstitutesForm
+from apps.people.roles.forms import EditRoleForm, GrantForm, RoleForm, SubstitutesForm
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 
@@ -60,10 +61,11 @@ def show_role(request: Request, slug: str) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_role(request: Request, slug: str) -> HttpResponse:
     """Set the role's name, duties and organisation-wide permissions."""
     role = _get_role_for_update(request, slug)
-    form = RoleForm(request.POST, auto_id="role_%s")
+    form = EditRoleForm(role, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
             changes.change_role(role, by=request.person, **form.cleaned_data)
@@ -91,6 +93,7 @@ def update_grant(request: Request, slug: str) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_substitutes(request: Request, slug: str) -> HttpResponse:
     role = _get_role_for_update(request, slug)
     form = SubstitutesForm(role, request.person, request.POST)
@@ -112,9 +115,8 @@ def _render_role(request: Request, role: Role, *, status: int = 200, **bound_for
     """Render the role's page. `bound_forms` replace the default forms of the same name, to show their errors."""
     context = pages.build_role_context(role, request.person)
     if context["may_administer"]:
-        initial = {"name": role.name, "duties": role.duties, "permission_codes": role.permission_codes}
         context |= {
-            "role_form": RoleForm(initial=initial, auto_id="role_%s"),
+            "role_form": EditRoleForm(role),
             "grant_form": GrantForm(request.person),
             "substitutes_form": SubstitutesForm(role, request.person),
         }

@@ -9,6 +9,7 @@ from django.contrib.auth.password_validation import validate_password
 from django.http import QueryDict
 
 from apps.accounts.models import Organisation, Person, Role, User
+from apps.core.editing.edit_form import EditForm
 from apps.core.time_zones import list_selectable_zones
 from apps.people.roles.staffing import find_unused_roles
 from apps.people.roles.widgets import RoleCheckboxes, RoleRadios
@@ -45,7 +46,7 @@ class AdditionalRoleForm(forms.Form):
         )
 
 
-class DetailsForm(forms.Form):
+class DetailsForm(EditForm):
     """The details that people can change on their own profile."""
 
     name = forms.CharField(label="Name", max_length=200)
@@ -54,6 +55,10 @@ class DetailsForm(forms.Form):
         required=False,
         choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in list_selectable_zones())],
     )
+
+    def __init__(self, person: Person, data: QueryDict | None = None) -> None:
+        zone = person.user.time_zone if person.user else ""
+        super().__init__(data, initial={"name": person.name, "time_zone": zone}, auto_id="profile_%s")
 
 
 class WelcomeForm(forms.Form):
@@ -86,8 +91,11 @@ class DistinctAccountForm(forms.Form):
     other = forms.CharField(required=False, strip=False)
 
 
-class ContactForm(forms.Form):
-    phone = forms.CharField(required=False, strip=False)
+class ContactForm(EditForm):
+    phone = forms.CharField(required=False, strip=False, widget=forms.TextInput({"type": "tel", "autocomplete": "off"}))
+
+    def __init__(self, person: Person, data: QueryDict | None = None) -> None:
+        super().__init__(data, initial={"phone": person.phone})
 
 
 class ErasureForm(forms.Form):

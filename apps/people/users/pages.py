@@ -20,7 +20,7 @@ from apps.people.access_review.listing import group_factors_by_user
 from apps.people.roles import pages as role_pages
 from apps.people.sign_in import mfa
 from apps.people.users import duplicate_accounts, erasure
-from apps.people.users.forms import AdditionalRoleForm
+from apps.people.users.forms import AdditionalRoleForm, ContactForm
 from apps.people.users.invitations import needs_reset_link, needs_verification
 from apps.web.requests import Request
 
@@ -126,6 +126,7 @@ def build_person_context(person: Person, viewer: Person) -> dict[str, object]:
         "has_password": person.has_password,
         "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
         "may_see_phone": may(viewer, SEE_INTERNAL),
+        "contact_form": ContactForm(person),
         "may_change_contact": viewer.pk == person.pk or bool(may_administer),
         "may_administer": may_administer,
         "erasure_denial_reason": erasure.get_denial_reason(person, by=viewer) if may_administer else "",

@@ -17,13 +17,14 @@ from apps.accounts.authentication import (
     require_recent_sign_in,
     rotate_session_key,
 )
-from apps.accounts.models import Token
+from apps.accounts.models import Person, Token
 from apps.core.forms import capture_form_errors
 from apps.people.access import tokens
 from apps.people.access.forms import TokenForm
 from apps.people.users import pages
 from apps.people.users.forms import DetailsForm, OrganisationSwitchForm
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.middleware import remember_organisation
 from apps.web.requests import Request
 from rollback_portal.text import format_count
@@ -38,8 +39,10 @@ def show_profile(request: Request) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_details(request: Request) -> HttpResponse:
-    form = DetailsForm(request.POST, auto_id="profile_%s")
+    person = Person.objects.select_related("user").get(pk=request.person.pk)  # reload it under the lock
+    form = DetailsForm(person, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
             lifecycle.change_details(request.person, by=request.person, **form.cleaned_data)
@@ -97,10 +100,8 @@ def switch_organisation(request: Request) -> HttpResponse:
 
 def _render_profile(request: Request, *, status: int = 200, **extra_context: object) -> HttpResponse:
     person = request.person
-    zone = person.user.time_zone if person.user else ""
-    details_form = DetailsForm(initial={"name": person.name, "time_zone": zone}, auto_id="profile_%s")
     context = {
-        "details_form": details_form,
+        "details_form": DetailsForm(person),
         "token_form": TokenForm(),
         **pages.build_profile_context(person),
         **extra_context,

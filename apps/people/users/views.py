@@ -27,6 +27,7 @@ from apps.people.sign_in.allauth_adapter import get_next_url
 from apps.people.users import duplicate_accounts, erasure, invitations, invite_links, pages
 from apps.people.users.forms import ContactForm, DistinctAccountForm, ErasureForm, PersonForm, RoleAssignmentForm
 from apps.web import rest_api
+from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.requests import Request
 
 
@@ -100,9 +101,16 @@ def mark_distinct(request: Request, person_id: UUID) -> HttpResponse:
 
 
 @require_POST
+@with_edit_lock
 def update_contact(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.get_or_404(Person, request, pk=person_id)
-    phone = clean_or_raise(ContactForm(request.POST))["phone"]
+    if person.pk != request.person.pk:  # a conflict would reveal the number
+        may(request.person, ADMINISTER, person).raise_if_denied()
+    form = ContactForm(person, request.POST)
+    if form.conflicts:
+        cancel_url = reverse("people:person", args=[person.pk])
+        return render_conflict(request, form, title=f"Phone number of {person.name}", cancel_url=cancel_url)
+    phone = clean_or_raise(form)["phone"]
     lifecycle.change_contact(person, phone=phone, by=request.person)
     return redirect("people:person", person.pk)
 

@@ -10,6 +10,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from apps.core.editing.edit_form import EditForm
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
 from apps.portal.templatetags import assets, charts, column_charts, formatting, marks, times
@@ -133,7 +134,7 @@ def _build_aria_attributes(field: BoundField) -> dict[str, str | bool]:
 @register.inclusion_tag("parts/_form.html")
 def fields(form: BaseForm) -> dict[str, object]:
     """Render all fields of a form and its non-field errors. The page supplies the `form` element."""
-    return {"form": form}
+    return {"form": form, "is_edit_form": isinstance(form, EditForm)}
 
 
 @register.simple_block_tag

@@ -19,6 +19,7 @@ from apps.providers import permissions
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import lifecycle, summaries
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["runners"])
@@ -171,6 +172,7 @@ def get_runner(request: Request, id: str) -> RunnerResponse:
 
 
 @router.patch("/runners/{id}", response=ChangedRunnerResponse, summary="Update a runner")
+@with_edit_lock
 def change_runner(request: Request, id: str, body: RunnerChange) -> ChangedRunnerResponse:
     """Adding environments to an enrolled runner may need a second user's approval; see `waits_for`."""
     rest_api.require_scope(request, rest_api.ADMIN)

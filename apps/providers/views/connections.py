@@ -41,6 +41,7 @@ from apps.providers.views.forms import (
     build_check_forms,
 )
 from apps.providers.views.runner_forms import list_selectable_runners
+from apps.web.edits import edit_lock
 from apps.web.requests import Request
 from rollback_portal.sdk.contract import Provider
 
@@ -156,11 +157,12 @@ def request_credential_release(request: Request, connection_id: str) -> HttpResp
 def edit_connection(request: Request, connection_id: str) -> HttpResponse:
     """Update a connection's name, URL and settings, and recheck it if needed."""
     permissions.may_connect(request.person).raise_if_denied()
-    connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    if request.method == "POST":
-        require_recent_sign_in(request, next_url=request.path)
-    form = EditConnectionForm(connection, request.POST or None)
-    updated_connection = form.change(connection, request.person) if form.is_valid() else None
+    with edit_lock(request):
+        connection = get_object_or_404(visible_connections(request), pk=connection_id)
+        if request.method == "POST":
+            require_recent_sign_in(request, next_url=request.path)
+        form = EditConnectionForm(connection, request.POST or None)
+        updated_connection = form.change(connection, request.person) if form.is_valid() else None
     if updated_connection:
         if updated_connection.checked_at is None:  # pointing the connection elsewhere clears its last check
             lifecycle.run_connection_check(updated_connection, by=request.person)

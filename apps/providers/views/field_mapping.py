@@ -17,6 +17,7 @@ from apps.providers.connections import field_mapping, lifecycle
 from apps.providers.models import Connection
 from apps.providers.views.connections import visible_connections
 from apps.providers.views.forms import EditConnectionForm, call_with_form_errors
+from apps.web.edits import edit_lock
 from apps.web.requests import Request
 
 MAX_PREVIEWED_ALERTS = 10
@@ -68,20 +69,22 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
     else the last webhook delivery.
     """
     permissions.may_connect(request.person).raise_if_denied()
-    connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    field_mapping.require_field_mapping(connection)
-    form = FieldMappingForm(connection, request.POST or None)
-    last_delivery = field_mapping.find_last_delivery(connection)
+    updated_connection = None
+    with edit_lock(request):
+        connection = get_object_or_404(visible_connections(request), pk=connection_id)
+        field_mapping.require_field_mapping(connection)
+        form = FieldMappingForm(connection, request.POST or None)
+        if form.is_save_requested:
+            require_recent_sign_in(request, next_url=request.path)
+            updated_connection = form.save(request.person) if form.is_valid() else None
+    if updated_connection:
+        lifecycle.run_connection_check(updated_connection, by=request.person)  # rerun the connection's checks
+        messages.success(request, "Field mapping saved. It applies to new deliveries.")
+        return redirect("providers:connection", connection.pk)
 
+    last_delivery = field_mapping.find_last_delivery(connection)
     preview = None
-    if form.is_save_requested:
-        require_recent_sign_in(request, next_url=request.path)
-        updated_connection = form.save(request.person) if form.is_valid() else None
-        if updated_connection:
-            lifecycle.run_connection_check(updated_connection, by=request.person)  # rerun the connection's checks
-            messages.success(request, "Field mapping saved. It applies to new deliveries.")
-            return redirect("providers:connection", connection.pk)
-    elif last_delivery or form.is_bound:
+    if not form.is_save_requested and (last_delivery or form.is_bound):
         if not form.is_bound:  # on GET, submit the saved mapping, since only a bound form can show preview errors
             form = FieldMappingForm(connection, form.initial)
         preview = form.preview(request.person) if form.is_valid() else None

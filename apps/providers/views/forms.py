@@ -11,6 +11,7 @@ from django.http import QueryDict
 from django.utils.html import format_html_join
 
 from apps.accounts.models import Organisation, Person
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.forms import add_form_error
 from apps.providers import registry
@@ -152,7 +153,7 @@ def _get_url_help_text(provider: Provider) -> str:
     return f"For example, {provider.address_example}." if provider.address_example else ""
 
 
-class EditConnectionForm(ConnectionForm):
+class EditConnectionForm(EditForm, ConnectionForm):
     """Edits a connection's name, URL, settings and runner. Credentials are replaced separately."""
 
     def __init__(self, connection: Connection, data: Mapping[str, object] | None = None) -> None:
@@ -205,6 +206,8 @@ class JsonObjectField(forms.CharField):
 
 class SecretTextarea(forms.Textarea):
     """Textarea for a multi-line credential. Its value is never rendered, even after an error."""
+
+    render_value = False  # as on PasswordInput; EditForm skips such fields
 
     def format_value(self, value: object) -> str:
         """Always render an empty value."""

@@ -8,6 +8,7 @@ from uuid import UUID
 from django import forms
 from django.db.models import Q
 
+from apps.core.editing.edit_form import EditForm
 from apps.providers.models import Runner, RunnerState
 from rollback_portal.sdk.contract import Provider
 from rollback_portal.sdk.runners import JobKind
@@ -29,6 +30,10 @@ class RunnerForm(forms.Form):
     def clean_environments(self) -> list[str]:
         """Split the patterns at commas and whitespace."""
         return str(self.cleaned_data["environments"]).replace(",", " ").split()
+
+
+class EditRunnerForm(EditForm, RunnerForm):
+    """Edits a runner."""
 
 
 def list_selectable_runners(organisation_id: UUID, current_id: UUID | None = None) -> list[Runner]:

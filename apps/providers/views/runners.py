@@ -21,7 +21,8 @@ from apps.providers import permissions, registry
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runners import allowlist, installation, lifecycle, summaries
 from apps.providers.views.forms import call_with_form_errors
-from apps.providers.views.runner_forms import RunnerForm
+from apps.providers.views.runner_forms import EditRunnerForm, RunnerForm
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from rollback_portal.sdk.runners import JobKind
 
@@ -92,13 +93,14 @@ def enrolment_fragment(request: Request, runner_id: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_runner(request: Request, runner_id: UUID) -> HttpResponse:
     """Change a runner's name and environments."""
     permissions.may_connect(request.person).raise_if_denied()
     runner = get_object_or_404(_get_runners(request), pk=runner_id)
     if request.method == "POST":
         require_recent_sign_in(request, next_url=request.path)
-    form = RunnerForm(
+    form = EditRunnerForm(
         request.POST or None, initial={"name": runner.name, "environments": "\n".join(runner.environments)}
     )
     if form.is_valid():

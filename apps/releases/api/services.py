@@ -16,6 +16,7 @@ from apps.releases.api.schemas import (
     ServiceResponse,
 )
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
@@ -55,6 +56,7 @@ def get_service(request: Request, slug: str) -> ServiceResponse:
 
 
 @router.patch("/services/{slug}", response=ServiceResponse, summary="Update a service")
+@with_edit_lock
 def change_service(request: Request, slug: str, body: ServiceChange) -> ServiceResponse:
     """Requires the `admin` scope. A removed component stays attached to the incidents that it was marked in."""
     rest_api.require_scope(request, rest_api.ADMIN)

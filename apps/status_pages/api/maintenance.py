@@ -19,6 +19,7 @@ from apps.status_pages.maintenance.calendar import build_component_prefetch
 from apps.status_pages.maintenance.publishing import Announcement
 from apps.status_pages.models import Component, Maintenance
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["communications"])
@@ -74,6 +75,7 @@ def create_maintenance(
     response={200: MaintenanceResponse, 202: PendingMaintenanceResponse},
     summary="Update scheduled maintenance",
 )
+@with_edit_lock
 def put_maintenance(
     request: Request, id: str, body: MaintenanceAnnouncement
 ) -> Status[MaintenanceResponse | PendingMaintenanceResponse]:

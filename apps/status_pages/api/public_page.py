@@ -15,6 +15,7 @@ from apps.status_pages.api.schemas import StatusPageResponse
 from apps.status_pages.status_page import public_page
 from apps.status_pages.status_page.logo import MAX_LOGO_BYTES, remove_logo, set_logo
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["communications"])
@@ -43,6 +44,7 @@ def get_status_page(request: Request) -> StatusPageResponse:
 
 
 @router.put("/status-page", response=StatusPageResponse, summary="Update status page settings")
+@with_edit_lock
 def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageResponse:
     """Replaces the configuration, except for the logo. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)

@@ -30,6 +30,7 @@ from apps.status_pages.updates.message_templates import render_template
 from apps.status_pages.updates.posting import get_updates
 from apps.timeline.models import Visibility
 from apps.web import rest_api
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 router = Router(tags=["communications"])
@@ -166,6 +167,7 @@ def create_update(
 @router.put(
     "/updates/{id}", response={200: StatusUpdateResponse, 202: PendingUpdateResponse}, summary="Edit a status update"
 )
+@with_edit_lock
 def put_update(
     request: Request, id: str, body: UpdateCorrection
 ) -> Status[StatusUpdateResponse | PendingUpdateResponse]:

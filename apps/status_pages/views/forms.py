@@ -12,6 +12,7 @@ from django.http import QueryDict
 from django.utils import timezone
 from django.utils.datastructures import MultiValueDict
 
+from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.notifications.formats import is_email_provider
@@ -41,7 +42,7 @@ class LinkForm(forms.Form):
         return timezone.now() + timedelta(hours=hours) if hours else None
 
 
-class StatusPageForm(forms.Form):
+class StatusPageForm(EditForm):
     """Status page settings: whether it is public, its logo, and the component name of each environment."""
 
     open = forms.BooleanField(label="Make the status page public", required=False)
@@ -93,9 +94,11 @@ class StatusPageForm(forms.Form):
         self.environments = [
             environment for environment in environments if not data or f"name_{environment.pk}" in data
         ]
-        suggest_service_names = not names  # prefill the fields only while the page has no components
+        # Prefill the fields only while the page has no components. A form that was opened before the last component was
+        # removed must not mistake these suggestions for newly stored names.
+        self.suggests_names = not names and (not data or "suggests_names" in data)
         for environment in self.environments:
-            default_name = environment.service.name if suggest_service_names else ""
+            default_name = environment.service.name if self.suggests_names else ""
             self.fields[f"name_{environment.pk}"] = forms.CharField(
                 label=f"{environment.service.name}, {environment.name}",
                 required=False,
@@ -130,7 +133,7 @@ class StatusPageForm(forms.Form):
         return {environment_id: name for environment_id, name in ordered_names.items() if name.strip()}
 
 
-class CorrectionForm(forms.Form):
+class CorrectionForm(EditForm):
     text = forms.CharField(
         label="Message",
         max_length=4000,
@@ -164,6 +167,10 @@ class ComponentSelectionForm(forms.Form):
 
     def get_selected_ids(self) -> list[UUID]:
         return [UUID(component_id) for component_id in self.cleaned_data.get("parts", [])]
+
+
+class EditSubscriptionForm(EditForm, ComponentSelectionForm):
+    """Edits the components that a subscriber follows."""
 
 
 class SubscribeForm(ComponentSelectionForm):

@@ -20,7 +20,8 @@ from apps.status_pages.maintenance import lifecycle
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component, Maintenance, StatusPage
 from apps.status_pages.status_page.components import HISTORY_PERIOD
-from apps.status_pages.views.maintenance_forms import MaintenanceForm
+from apps.status_pages.views.maintenance_forms import EditMaintenanceForm, MaintenanceForm
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -49,10 +50,11 @@ def maintenance_list(request: Request) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     maintenance = get_or_404(Maintenance, request, pk=pk)
-    form = MaintenanceForm(request.POST or None, components=_list_components(request), maintenance=maintenance)
+    form = EditMaintenanceForm(request.POST or None, components=_list_components(request), maintenance=maintenance)
     if form.is_valid():
         try:
             outcome = lifecycle.revise(maintenance, form.to_announcement(), by=request.person)

@@ -10,6 +10,7 @@ from django import forms
 from django.http import QueryDict
 from django.utils import timezone
 
+from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.deployments.models import ReleaseWindow
 from apps.status_pages.maintenance.publishing import Announcement
@@ -57,6 +58,10 @@ class MaintenanceForm(forms.Form):
             cleaned["ends_at"],
             tuple(UUID(component_id) for component_id in cleaned["parts"]),
         )
+
+
+class EditMaintenanceForm(EditForm, MaintenanceForm):
+    """Edits announced maintenance."""
 
 
 def _get_initial(

@@ -34,6 +34,7 @@ from apps.status_pages.status_page.feed import list_entries
 from apps.status_pages.status_page.uptime import list_histories
 from apps.status_pages.views.forms import StatusPageForm
 from apps.timeline.models import Event, Visibility
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 CACHE_MAX_AGE_SECONDS = 10
@@ -125,6 +126,7 @@ def public_logo(request: HttpRequest, slug: str) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_page(request: Request) -> HttpResponse:
     """Open or close the status page and choose its components."""
     may(request.person, ADMINISTER).raise_if_denied()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from django.contrib.auth.decorators import login_not_required
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.csrf import csrf_exempt
@@ -17,7 +17,7 @@ from apps.status_pages.models import Component, Link, Subscription
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import find_subscription
-from apps.status_pages.views.forms import ComponentSelectionForm, SubscribeForm
+from apps.status_pages.views.forms import ComponentSelectionForm, EditSubscriptionForm, SubscribeForm
 from apps.status_pages.views.shared_links import add_privacy_headers
 
 
@@ -59,8 +59,7 @@ def subscription_detail(request: HttpRequest, token: str) -> HttpResponse:
     subscription = find_subscription(token)
     if subscription is None:
         return _make_private(render(request, "status_pages/unsubscribed.html"))
-    selected_ids = list(subscription.components.values_list("component_id", flat=True))
-    form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), selected_ids=selected_ids)
+    form = _build_subscription_form(subscription)
     return _render_subscription(request, subscription, token, form)
 
 
@@ -72,7 +71,7 @@ def confirm_subscription(request: HttpRequest, token: str) -> HttpResponse:
     detail_url = reverse("status_pages:subscription", args=[token])
     if subscription is None:
         return redirect(detail_url)
-    form = ComponentSelectionForm(request.POST, components=_list_selectable_components(subscription))
+    form = _build_subscription_form(subscription, request.POST)
     if not form.is_valid():
         return _render_subscription(request, subscription, token, form)
     subscriptions.confirm(subscription, form.get_selected_ids())
@@ -146,3 +145,8 @@ def _list_selectable_components(subscription: Subscription) -> list[Component]:
     """Return the components to choose from, or none unless the subscription is to the status page."""
     components = Component.objects.active().filter(organisation_id=subscription.organisation_id)
     return [] if subscription.incident_id or subscription.person_id else list(components)
+
+
+def _build_subscription_form(subscription: Subscription, data: QueryDict | None = None) -> EditSubscriptionForm:
+    selected_ids = list(subscription.components.values_list("component_id", flat=True))
+    return EditSubscriptionForm(data, components=_list_selectable_components(subscription), selected_ids=selected_ids)

@@ -26,6 +26,7 @@ from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
 from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
 from apps.status_pages.views.forms import CorrectionForm
 from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
+from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
 
@@ -95,6 +96,7 @@ def create_update(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_http_methods(["GET", "POST"])
+@with_edit_lock
 def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     may_post_update(request.person, incident).raise_if_denied()
