@@ -19,6 +19,7 @@ from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services import SecretHeaders, apply_change, clean_headers, find_probe_route, load_headers
 from apps.health.definition import list_paths, list_requested_paths
 from apps.health.probes import PathResult, Responder, probe_paths
+from rollback_portal.sdk.http_client import LocalFailure
 
 MAX_TESTS_PER_MINUTE = 12  # for each user
 RESPONDER_LABELS = {
@@ -132,8 +133,12 @@ def _explain(result: PathResult) -> PathPreview:
 def _get_advice(result: PathResult) -> str:
     chain = result.chain
     alternative = "" if chain.final.via_runner else ", or add a secret header"  # a runner cannot send one
+    if chain.final.local_failure is LocalFailure.DNS:
+        return "Check the host name in the public URL."
+    if chain.final.local_failure is LocalFailure.NETWORK:
+        return "Check the network, firewall and outbound proxy of the portal's server."
     if not result.is_counted:
-        return result.advice if chain.final.dns_resolved else "Check the host name in the public URL."
+        return result.advice
     if chain.status is None:
         return "Check that the application is running and reachable at the public URL."
     if chain.stop_reason:

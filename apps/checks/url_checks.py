@@ -178,9 +178,6 @@ def _build_unknown_result(message: str, status: int | None) -> CheckResult:
 def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
     """Check each path's error rate with fresh requests, because stored results may predate the change."""
     results = probe_paths(environment, route, list_round_paths(environment, MIN_SAMPLE_SIZE))
-    for result in results:
-        if result.chain.final.is_unknown:  # the request was blocked or the runner failed
-            return _build_unreadable_result(result.chain.final)
     totals = total_by_path(results)
     measured = [path for path in totals if path.requests]
     unmeasured_notes = [path.detail for path in totals if not path.requests]
@@ -200,6 +197,9 @@ def _check_error_rate(environment: Environment, threshold: float, route: ProbeRo
         share = f" ({worst.failures} of {worst.requests} on this path)" if len(measured) > 1 else ""
         text += f" {worst.detail.rstrip('.')}{share}."
     ok = 100.0 * worst.failures / worst.requests <= threshold
+    unsent = [result.chain.final for result in results if not result.chain.final.is_measured]
+    if ok and unsent:  # the other requests can fail the check, but are too few to pass it
+        return _build_unreadable_result(unsent[0])
     readings = (("done" if ok else "failed", text), *(("unknown", note) for note in unmeasured_notes))
     return CheckResult(ok, text, readings, failing_percent=error_rate)
 

@@ -91,6 +91,7 @@ class ReleaseObservation(OrganisationRow):
     had_failing_dependency = models.BooleanField(default=False, db_default=False)  # so it is repeated
     next_check_at = models.DateTimeField(null=True)
     next_metrics_at = models.DateTimeField(null=True)
+    retry_at = models.DateTimeField(null=True)  # once finished: when to test the sources that it could not read
 
     class Meta:
         db_table = "detection_releaseobservation"
@@ -104,6 +105,7 @@ class ReleaseObservation(OrganisationRow):
                 name="finished_observation_has_a_verdict",
             ),
         ]
+        indexes = [models.Index(fields=["retry_at"], condition=Q(retry_at__isnull=False), name="observations_to_retry")]
 
     @property
     def window(self) -> Window | None:

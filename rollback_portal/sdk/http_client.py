@@ -18,6 +18,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from enum import Enum, auto
 from functools import lru_cache
 from typing import Any
 
@@ -40,7 +41,23 @@ DEFAULT_HEADERS = {
 exchange_listener: ContextVar[Callable[[str], None] | None] = ContextVar("exchange_listener", default=None)
 
 
-class NotSentError(ProviderError):
+class LocalFailure(Enum):
+    """What stopped a request on the portal's side."""
+
+    NETWORK = auto()  # routing, a firewall, exhausted resources or the outbound proxy
+    DNS = auto()
+    POLICY = auto()
+    CONFIGURATION = auto()
+    RUNNER = auto()
+
+
+class TransportError(ProviderError):
+    """A request got no complete response. With a `local_failure`, that says nothing about the server."""
+
+    local_failure: LocalFailure | None = None
+
+
+class NotSentError(TransportError):
     """No byte of the request left this machine."""
 
     default_category = ErrorCategory.UNREACHABLE
@@ -49,20 +66,24 @@ class NotSentError(ProviderError):
 class MisconfiguredError(NotSentError):
     """The connection's settings or credentials rule out any request, so waiting does not help."""
 
+    local_failure = LocalFailure.CONFIGURATION
     default_category = ErrorCategory.REJECTED
 
 
 class NameResolutionError(NotSentError):
     """The DNS lookup failed locally, so nothing is known about the server."""
 
+    local_failure = LocalFailure.DNS
+
 
 class AddressBlockedError(NotSentError):
     """The egress policy does not allow the address, so nothing is known about the server."""
 
+    local_failure = LocalFailure.POLICY
     default_category = ErrorCategory.REJECTED
 
 
-class ResponseLostError(ProviderError):
+class ResponseLostError(TransportError):
     """The request was sent but no complete response arrived, so its effect is unknown."""
 
     default_category = ErrorCategory.NO_RESPONSE
@@ -307,14 +328,25 @@ def _send_directly(request: Request, limits: Limits, permit: Callable[[], bool],
         failure = NameResolutionError(_format_not_sent_message(request, error))
     except transport.PermitWithdrawnError as error:
         failure = NotSentError(_format_not_sent_message(request, error))
-    except (httpx.HTTPError, OSError) as error:  # OSError: out of file descriptors or memory
-        if exchange.sent:
-            failure = ResponseLostError(_format_lost_message(request, error))
-        else:
-            failure = NotSentError(_format_not_sent_message(request, error))
+    except (httpx.HTTPError, OSError) as error:
+        failure = _build_transport_error(request, error, was_sent=exchange.sent)
     finally:
         transport.current_exchange.reset(token)
     raise failure  # outside the handlers, so that the unredacted original error is not chained
+
+
+def _build_transport_error(request: Request, error: httpx.HTTPError | OSError, *, was_sent: bool) -> TransportError:
+    failure: TransportError
+    if was_sent:
+        failure = ResponseLostError(_format_lost_message(request, error))
+    else:
+        failure = NotSentError(_format_not_sent_message(request, error))
+    # httpx wraps every error that a server can cause. An OSError is a LocalNetworkError, or came before connecting.
+    if isinstance(error, OSError | httpx.PoolTimeout):
+        failure.local_failure = LocalFailure.NETWORK
+    elif isinstance(error, httpx.LocalProtocolError):
+        failure.local_failure = LocalFailure.CONFIGURATION
+    return failure
 
 
 def _perform_request(request: Request, limits: Limits, started_at: float, fresh: bool) -> Response:

@@ -21,6 +21,7 @@ from rollback_portal.runner.targets.probes import METHODS as RUNNER_METHODS
 from rollback_portal.runner.targets.probes import ProbeOutcome
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
+from rollback_portal.sdk.http_client import LocalFailure
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.redaction import redact
 
@@ -41,14 +42,13 @@ class ProbeResult:
     url: str
     response: http_client.Response | None
     error: str = ""
-    dns_resolved: bool = True  # False: DNS failed here, so the service's state is unknown
-    is_unknown: bool = False  # the egress policy blocked the request, or the runner could not make it
+    local_failure: LocalFailure | None = None
     via_runner: bool = False
 
     @property
     def is_measured(self) -> bool:
         """Whether the result says anything about the service."""
-        return self.dns_resolved and not self.is_unknown
+        return self.local_failure is None
 
     @property
     def failed(self) -> bool:
@@ -95,7 +95,8 @@ def probe_url(
 
 def _parse_outcome(url: str, method: str, outcome: ProbeOutcome) -> ProbeResult:
     if outcome.response is None:
-        return ProbeResult(url, None, sanitise_text(outcome.error), is_unknown=outcome.is_unknown, via_runner=True)
+        local_failure = LocalFailure.RUNNER if outcome.is_unknown else None
+        return ProbeResult(url, None, sanitise_text(outcome.error), local_failure, via_runner=True)
     try:
         response = http_client.decode_routed_response(_build_request(url, method), outcome.response, REQUEST_LIMITS)
     except ProviderError as error:
@@ -107,19 +108,16 @@ def _probe_directly(url: str, method: str, cookie: str, headers: SecretHeaders) 
     if not headers.applies_to(url):
         headers = NO_HEADERS
     if headers.problem:  # without them, the site's refusal could count against the release
-        return ProbeResult(url, None, headers.problem, is_unknown=True)
+        return ProbeResult(url, None, headers.problem, LocalFailure.CONFIGURATION)
     try:
         return ProbeResult(url, fetch(url, method, cookie, headers))
-    except http_client.NameResolutionError as error:
-        return ProbeResult(url, None, str(error), dns_resolved=False)
-    except http_client.AddressBlockedError as error:
-        return ProbeResult(url, None, str(error), is_unknown=True)
-    except ProviderError as error:
-        return ProbeResult(url, None, str(error))
+    except http_client.TransportError as error:
+        prefix = "The request failed on the portal's side. " if error.local_failure is LocalFailure.NETWORK else ""
+        return ProbeResult(url, None, f"{prefix}{error}", error.local_failure)
 
 
 def fetch(url: str, method: str = "GET", cookie: str = "", headers: SecretHeaders = NO_HEADERS) -> http_client.Response:
-    """Send one request. Raises ProviderError with a user-facing message."""
+    """Send one request. Raises TransportError with a user-facing message."""
     request = _build_request(url, method, cookie, headers)
     response = http_client.send(request, REQUEST_LIMITS)
     return _redact_response(response, request.secrets) if request.secrets else response

@@ -19,6 +19,7 @@ from apps.deployments.services import NO_HEADERS, SecretHeaders
 from apps.health.probes import http
 from apps.health.probes.responses import SIGN_IN_PROXY_PATHS, Responder, classify
 from apps.providers.runners import ProbeRoute, is_loopback
+from rollback_portal.sdk.http_client import LocalFailure
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import sanitise_text
 
@@ -108,7 +109,8 @@ class RedirectChain:
         if len(self.hops) == 1:
             return self.first.summary
         if self.final.response is None:
-            return f"{self.subject} did not respond. {self.final.error}"
+            outcome = "did not respond" if self.final.is_measured else "could not be requested"
+            return f"{self.subject} {outcome}. {self.final.error}"
         return f"{self.subject} returned {self.final.response.status}"
 
     def format_url(self, url: str) -> str:
@@ -160,8 +162,7 @@ def _request_next_hops(
     cookies = ["; ".join(f"{name}={value}" for name, value in chain.cookies.items()) for chain in chains]
     results = http.probe_urls([chain.location for chain in chains], route, method, cookies, headers)
     for chain, result in zip(chains, results, strict=True):
-        is_blocked = result.is_unknown and not result.via_runner  # by the egress policy
-        if is_blocked:
+        if result.local_failure is LocalFailure.POLICY:
             chain.stop_reason = StopReason.OUT_OF_REACH
         else:
             chain.hops.append(result)

@@ -284,7 +284,9 @@ class Series:
         is_harmless = problem == SampleProblem.CACHED or not self._normally_has_data
         if not self.is_url:  # probing the URL is no substitute for a broken monitor of real traffic
             is_harmless = problem == SampleProblem.NO_DATA and (is_harmless or self._may_be_idle())
-        return Finding(Status.NO_EVIDENCE if is_harmless else Status.IN_DOUBT, self._describe_problem(problem))
+        status = Status.NO_EVIDENCE if is_harmless else Status.IN_DOUBT
+        may_resolve = problem == SampleProblem.SOURCE_ERROR and bool(self.measurements)
+        return Finding(status, self._describe_problem(problem), may_resolve=may_resolve)
 
     def _may_be_idle(self) -> bool:
         """Return True if a connection has so little traffic that a reading without data is to be expected."""

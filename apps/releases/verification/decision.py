@@ -125,7 +125,9 @@ def decide(evidence: Evidence, now: datetime) -> Verdict:
             )
         return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}", found_regression=True)
     if now < window.end:
-        return Verdict(VerificationState.PENDING, _describe_progress(window, now))
+        return Verdict(
+            VerificationState.PENDING, f"{_describe_progress(window, now)} {_describe_unsent(evidence)}".strip()
+        )
 
     if not assessments:
         reason = f"No samples were taken in {elapsed}. Check that a worker is running."
@@ -257,6 +259,12 @@ def _describe_progress(window: Window, now: datetime) -> str:
     if window.extension:
         return f"Observing for {format_duration(window.extension)} longer, because {length} gave no verdict."
     return f"Observing for {length}."
+
+
+def _describe_unsent(evidence: Evidence) -> str:
+    """Return why the latest request to the public URL could not be made, or "" if it was."""
+    latest = next((sample for sample in reversed(evidence.samples) if sample.source == PUBLIC_URL_SOURCE), None)
+    return latest.detail if latest and latest.problem == SampleProblem.SOURCE_ERROR else ""
 
 
 def _describe(assessments: Sequence[Assessment], explained: Collection[Status]) -> str:

@@ -16,7 +16,7 @@ from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
 from apps.health.metrics import has_metric_source
-from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.samples import SeriesKey
 from apps.health.window import MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
@@ -28,12 +28,14 @@ from apps.releases.verification.interruptions import MAX_INTERRUPTION
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
 MAX_WAIT = timedelta(days=2)  # for a window to start
+MAX_RETRIES = 10  # so that an unreliable source does not repeat the observation for ever
 MAX_METRICS_DELAY = timedelta(minutes=20)  # beyond any source's own limit; applies if no worker reads the metrics
 LATE_DATA_INTERVAL = timedelta(seconds=15)  # between readings while the verdict waits for late data
 SCHEDULING_SLACK = timedelta(seconds=2)  # a check that is due just after a poll would wait for the next one
 
 NO_SOURCE_ADVICE = "Give the environment a public URL, or a metrics or errors connection, to verify its releases."
 NO_SOURCE_REASON = f"There is nothing to measure. {NO_SOURCE_ADVICE}"
+RETRY_NOTE = "The release is observed again once its sources can be read."
 NOT_OBSERVED_REASON = "Replaced before its observation started."
 
 
@@ -260,7 +262,20 @@ def _evaluate_complete(observation: ReleaseObservation, window: Window, now: dat
         return decision.decide(replace(evidence, window=extended), now)
     if verdict.state == VerificationState.INCONCLUSIVE and not _measures_requests(environment):
         return replace(verdict, reason=f"{verdict.reason} {NO_SOURCE_ADVICE}")
+    if _should_retry(observation, evidence, verdict):
+        observation.retry_at = now
+        return replace(verdict, reason=f"{verdict.reason} {RETRY_NOTE}")
     return verdict
+
+
+def _should_retry(observation: ReleaseObservation, evidence: decision.Evidence, verdict: Verdict) -> bool:
+    """Return True if the window may be inconclusive only because the portal could not read a source."""
+    return (
+        verdict.state == VerificationState.INCONCLUSIVE
+        and not verdict.had_failing_dependency  # that is repeated anyway
+        and any(sample.problem == SampleProblem.SOURCE_ERROR for sample in evidence.samples)
+        and observation.live_period.observations.filter(state=VerificationState.INCONCLUSIVE).count() < MAX_RETRIES
+    )
 
 
 def can_verify(environment: Environment) -> bool:

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q, QuerySet
+from django.db.models.functions import Now
 
+from apps.core.clock import database_now
+from apps.core.leases import Lease, process_due
+from apps.core.periodic_tasks import periodic_task
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment, VerificationState
-from apps.deployments.services import lock_environment
+from apps.deployments.services import find_probe_route, lock_environment
+from apps.health.metrics import load_metric_sources, sample_metrics
+from apps.health.models import ReleaseObservation, SampleProblem
+from apps.health.probes import probe_paths
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.releases.tracking.live_release import request_verification
@@ -18,6 +26,9 @@ from apps.timeline.models import Event
 
 ENVIRONMENT_EVENT_KINDS = {deployment_events.ENVIRONMENT_CHANGED.name, deployment_events.ENVIRONMENT_RESTORED.name}
 SCOPE_EVENT_KINDS = {incident_events.ENVIRONMENT_RECOVERED.name, incident_events.ENVIRONMENT_REMOVED.name}
+MIN_RETRY_DELAY, MAX_RETRY_DELAY = timedelta(seconds=10), timedelta(minutes=10)
+RETRY_LEASE = timedelta(minutes=3)
+BATCH_SIZE = 20
 
 
 @event_handler(
@@ -67,3 +78,46 @@ def _retry(environment: Environment) -> None:
     live = lock_environment(environment).live
     if live and live.verification_state == VerificationState.INCONCLUSIVE:
         request_verification(live)
+
+
+def get_due_retries(now: datetime | None = None) -> QuerySet[ReleaseObservation]:
+    return ReleaseObservation.objects.filter(retry_at__lte=now or Now())
+
+
+@periodic_task("retry unmeasured verifications", interval_seconds=10, due=[get_due_retries])
+def retry_unmeasured() -> None:
+    """Observe releases again once the sources that their last observation could not read respond."""
+    due = get_due_retries(database_now()).order_by("retry_at")
+    process_due(due, "retry_at", RETRY_LEASE, _retry_if_readable, limit=BATCH_SIZE)
+
+
+def _retry_if_readable(lease: Lease[ReleaseObservation]) -> None:
+    now = database_now()
+    observation = lease.row
+    current = lease.held.filter(
+        live_period__ended_at=None,
+        live_period__environment__archived_at=None,
+        live_period__deployment__verification_attempt=observation.attempt,
+    )
+    if current.exists() and not _can_read_sources(observation, now):
+        waited = now - (observation.finished_at or now)
+        lease.held.update(retry_at=now + min(max(waited / 10, MIN_RETRY_DELAY), MAX_RETRY_DELAY))
+        return
+    with transaction.atomic():
+        live = lock_environment(observation.live_period.environment).live
+        if live and current.exists():
+            request_verification(live)
+        lease.held.update(retry_at=None)
+
+
+def _can_read_sources(observation: ReleaseObservation, now: datetime) -> bool:
+    """Request each path and connection that the observation could not read. A site that is down counts as read."""
+    environment = observation.live_period.environment
+    unread = set(observation.samples.filter(problem=SampleProblem.SOURCE_ERROR).values_list("source", "path"))
+    paths = [path for _, path in unread if path]
+    if paths and environment.public_url:
+        results = probe_paths(environment, find_probe_route(environment), paths)
+        if not all(result.chain.final.is_measured for result in results):
+            return False
+    sources = [source for source in load_metric_sources(environment) if (source.role, "") in unread]
+    return all(sample_metrics(source, 1, now).problem != SampleProblem.SOURCE_ERROR for source in sources)

@@ -241,7 +241,7 @@ def evaluate_stage(
     failed_samples = []
     for sample in samples:
         failing_since = statuses[sample.name].failing_since
-        if failing_since and now - failing_since >= sample.grace_period:
+        if sample.passed is False and failing_since and now - failing_since >= sample.grace_period:
             failed_samples.append(sample)
     if failed_samples:
         return StageEvaluation(StageState.FAILED, statuses, _format_samples(failed_samples))

@@ -23,6 +23,7 @@ import certifi
 import psycopg
 from psycopg import pq
 
+from rollback_portal.runner.network.local_errors import is_unroutable
 from rollback_portal.sdk.api_client import require_credential
 from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.contract import CallProgress, ConnectionConfig, ProviderError
@@ -216,7 +217,7 @@ def _connect(access: ConnectionConfig, deadline: float) -> Connection:
             # libpq gives no SQLSTATE here, so treat any failure after the password was sent as a rejected login.
             if error.pgconn and error.pgconn.used_password:
                 error_class = LoginRejectedError
-            elif error_class is NotSentError:
+            elif error_class is NotSentError and not is_unroutable(str(address), port):  # libpq hides the errno
                 error_class = ConnectionFailedError
         except (OSError, ValueError) as error:
             error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))

@@ -11,6 +11,7 @@ import time
 from typing import Any
 
 from rollback_portal.runner.network.http_messages import Endpoint, RoutedRequest, RoutedResponse, Url
+from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error
 
 CONNECT_TIMEOUT_SECONDS, IDLE_TIMEOUT_SECONDS = 3.0, 10.0
 CHUNK_BYTES = 64 * 1024
@@ -127,12 +128,16 @@ class Connection:
 
 
 def _dial_first(addresses: list[str], port: int) -> socket.socket:
-    failure = OSError("the host has no IP address")
+    """Connect to the first address that accepts. Raises LocalNetworkError only if no attempt left this machine."""
+    failure: OSError = LocalNetworkError("the host has no IP address")
     for address in addresses:
         try:
             return dial(address, port)
         except OSError as error:
-            failure = error
+            if not is_local_connect_error(error, address, port):
+                failure = error
+            elif isinstance(failure, LocalNetworkError):
+                failure = LocalNetworkError(error.strerror or str(error))
     raise failure
 
 

@@ -6,9 +6,7 @@ GET or HEAD. It cannot send headers or a body, and redirects are returned instea
 
 from __future__ import annotations
 
-import errno
 import http.client
-import socket
 import ssl
 import threading
 from collections.abc import Mapping
@@ -26,6 +24,7 @@ from rollback_portal.runner.network.http_messages import (
     Url,
     parse_url,
 )
+from rollback_portal.runner.network.local_errors import is_local_error
 from rollback_portal.runner.protocol import Job, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 
@@ -38,7 +37,6 @@ MAX_RESPONSE_BYTES = 64 * 1024
 MAX_URLS_PER_JOB = 32
 MAX_URL_LENGTH = 4096
 MAX_JOBS_PER_TARGET = 6
-RESOURCE_ERRNOS = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
 
 
 @dataclass(frozen=True)
@@ -142,16 +140,17 @@ def _probe(base: Url, tls_context: ssl.SSLContext | None, method: str, url_text:
         )
         return ProbeOutcome(error=message)
     except OSError as error:
-        is_runner_fault = isinstance(error, socket.gaierror) or error.errno in RESOURCE_ERRNOS
         message = f"The runner could not connect to {url.endpoint} ({error.strerror or error})."
-        return ProbeOutcome(error=message, is_unknown=is_runner_fault)
+        return ProbeOutcome(error=message, is_unknown=is_local_error(error))
 
     request = RoutedRequest(method, url_text, HEADERS, max_response_bytes=MAX_RESPONSE_BYTES)
     try:
         return ProbeOutcome(connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds))
     except TimeoutError:
         return ProbeOutcome(error=f"{url.endpoint} did not respond within {TIMEOUT_SECONDS:g}s.")
-    except (OSError, ValueError, http.client.HTTPException):
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        if isinstance(error, OSError) and is_local_error(error):
+            return ProbeOutcome(error=f"The runner's network failed ({error.strerror or error}).", is_unknown=True)
         return ProbeOutcome(error=f"{url.endpoint} closed the connection before the response was complete.")
     finally:
         connection.close()

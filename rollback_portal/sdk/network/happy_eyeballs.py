@@ -14,19 +14,25 @@ from queue import Empty, SimpleQueue
 
 import httpcore
 
+from rollback_portal.runner.network.local_errors import LocalNetworkError
+
 ATTEMPT_DELAY_SECONDS = 0.25
 Address = IPv4Address | IPv6Address
 Dial = Callable[[Address], httpcore.NetworkStream]
 
 
 def connect_first(dial: Dial, addresses: Sequence[Address], timeout_seconds: float) -> httpcore.NetworkStream:
-    """Return the first connection established and close the rest. If all fail, raise the last error."""
+    """Return the first connection established and close the rest.
+
+    If all fail, raise the error of an attempt that left this machine, if any did. Otherwise a machine without IPv6
+    would take a server's refusal over IPv4 for its own failure.
+    """
     if len(addresses) == 1:
         return dial(addresses[0])
     deadline = time.monotonic() + timeout_seconds
     untried_addresses = interleave_families(addresses)
     attempts = _ConnectionAttempts(dial)
-    error: Exception = httpcore.ConnectTimeout("connection timed out")
+    errors: list[Exception] = []
     while untried_addresses or attempts.pending_count:
         wait_seconds = deadline - time.monotonic()
         if wait_seconds <= 0:
@@ -38,12 +44,14 @@ def connect_first(dial: Dial, addresses: Sequence[Address], timeout_seconds: flo
             wait_seconds = min(wait_seconds, ATTEMPT_DELAY_SECONDS)
         stream_or_error = attempts.wait_for_result(wait_seconds)  # None on timeout
         if isinstance(stream_or_error, Exception):
-            error = stream_or_error
+            errors.append(stream_or_error)
         elif stream_or_error:
             attempts.close()
             return stream_or_error
     attempts.close()
-    raise error
+    if attempts.pending_count or not errors:
+        errors.append(httpcore.ConnectTimeout("connection timed out"))
+    raise next((error for error in errors if not isinstance(error, LocalNetworkError)), errors[0])
 
 
 def interleave_families(addresses: Sequence[Address]) -> list[Address]:

@@ -7,6 +7,7 @@ environment variables follow curl's conventions.
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import unquote, urlsplit
@@ -14,10 +15,18 @@ from urllib.request import getproxies_environment, proxy_bypass
 
 import httpcore
 
+from rollback_portal.runner.network.local_errors import LocalNetworkError
 from rollback_portal.sdk.network import certificates
 
 MAX_RESPONSE_BYTES = 16_384
 DEFAULT_PORTS = {"http": 8080, "https": 443}
+UPSTREAM_FAILURE_STATUSES = ("500", "502", "503", "504")  # what proxies return if they cannot connect to the target
+# The error codes with which a proxy reports a failure of its own: RFC 9209, and Squid's (101 is ENETUNREACH).
+OWN_FAILURE_RE = re.compile(
+    rb"^proxy-status:.*error=(?:dns_|proxy_|destination_ip_|connection_limit_reached)"
+    rb"|^x-squid-error: *(?:ERR_DNS_FAIL|ERR_SOCKET_FAILURE|ERR_CONNECT_FAIL 101\b)",
+    re.IGNORECASE | re.MULTILINE,
+)
 
 
 @dataclass(frozen=True)
@@ -38,7 +47,7 @@ class Proxy:
 def get_proxy_for(host: str, port: int) -> Proxy | None:
     """Return the proxy from HTTPS_PROXY, or None if it is unset or NO_PROXY excludes the host.
 
-    Raises httpcore.ConnectError if HTTPS_PROXY is malformed.
+    Raises LocalNetworkError if HTTPS_PROXY is malformed.
     """
     #: HTTPS_PROXY [outbound]: Proxy for outbound requests, including `http://` URLs, such as
     #: `http://user:password@proxy.example.com:3128`. It must allow `CONNECT`. Destinations in `OUTBOUND_ALLOW` bypass
@@ -51,7 +60,7 @@ def get_proxy_for(host: str, port: int) -> Proxy | None:
     if "://" not in proxy_url:
         proxy_url = f"http://{proxy_url}"
     url_parts = urlsplit(proxy_url)
-    malformed_error = httpcore.ConnectError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
+    malformed_error = LocalNetworkError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
     if url_parts.scheme not in DEFAULT_PORTS or not url_parts.hostname:
         raise malformed_error
     try:
@@ -72,10 +81,34 @@ def open_tunnel(
 ) -> httpcore.NetworkStream:
     """Open a CONNECT tunnel to `host` and return its stream.
 
-    Raises httpcore.ConnectError if the proxy rejects the request or sends an invalid response.
+    Raises httpcore.ConnectError or ReadTimeout if the proxy could not reach the host, and LocalNetworkError if the
+    proxy itself failed or rejected the request.
     """
-    if proxy.tls:
-        stream = stream.start_tls(certificates.create_ssl_context(), proxy.host, seconds_remaining())
+    try:
+        if proxy.tls:
+            stream = stream.start_tls(certificates.create_ssl_context(), proxy.host, seconds_remaining())
+        response_head = _send_connect(stream, proxy, host, port, seconds_remaining)
+    except (httpcore.NetworkError, httpcore.TimeoutException) as error:
+        stream.close()
+        if isinstance(error, httpcore.ReadTimeout):  # a proxy responds only once it has connected to the host
+            raise
+        raise LocalNetworkError(f"{proxy.name} failed: {error}") from None
+
+    status_line, _, _ = response_head.decode("ascii", "replace").partition("\r\n")
+    _http_version, _, status = status_line.partition(" ")  # such as "200 Connection established"
+    if status.startswith("2"):
+        return stream
+    stream.close()
+    if status.startswith(UPSTREAM_FAILURE_STATUSES) and not OWN_FAILURE_RE.search(response_head):
+        raise httpcore.ConnectError(f"{proxy.name} could not reach it: {status[:80]}")
+    advice = "; add the proxy username and password to HTTPS_PROXY" if status.startswith("407") else ""
+    raise LocalNetworkError(f"{proxy.name} rejected the connection: {status[:80]}{advice}")
+
+
+def _send_connect(
+    stream: httpcore.NetworkStream, proxy: Proxy, host: str, port: int, seconds_remaining: Callable[[], float]
+) -> bytes:
+    """Send the CONNECT request, and return the response's status line and headers."""
     target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
     if proxy.basic_auth:
@@ -89,13 +122,5 @@ def open_tunnel(
         byte = stream.read(1, seconds_remaining())
         response_head += byte
         if not byte or len(response_head) > MAX_RESPONSE_BYTES:
-            stream.close()
-            raise httpcore.ConnectError(f"{proxy.name} returned an invalid CONNECT response")
-
-    status_line, _, _ = response_head.decode("ascii", "replace").partition("\r\n")
-    _http_version, _, status = status_line.partition(" ")  # such as "200 Connection established"
-    if not status.startswith("2"):
-        stream.close()
-        advice = "; add the proxy username and password to HTTPS_PROXY" if status.startswith("407") else ""
-        raise httpcore.ConnectError(f"{proxy.name} rejected the connection: {status[:80]}{advice}")
-    return stream
+            raise httpcore.ReadError("invalid CONNECT response")
+    return response_head

@@ -13,13 +13,15 @@ import ssl
 import struct
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
 import httpcore
 
+from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error, is_local_error
 from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 
 logger = logging.getLogger(__name__)
@@ -81,6 +83,17 @@ class Exchange:
 current_exchange: ContextVar[Exchange] = ContextVar("exchange")
 
 
+@contextmanager
+def _raise_local_errors(is_local: Callable[[OSError], bool] = is_local_error) -> Iterator[None]:
+    """Replace httpcore's error with LocalNetworkError if the system error behind it is this machine's."""
+    try:
+        yield
+    except httpcore.NetworkError as error:
+        if isinstance(error.__cause__, OSError) and is_local(error.__cause__):
+            raise LocalNetworkError(error.__cause__.strerror or str(error)) from None
+        raise
+
+
 class GuardedStream(httpcore.NetworkStream):
     """A network stream that enforces the current exchange's deadline."""
 
@@ -90,7 +103,8 @@ class GuardedStream(httpcore.NetworkStream):
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         """Read available bytes within the exchange's deadline."""
         exchange = current_exchange.get()
-        data = self.stream.read(max_bytes, exchange.get_timeout(timeout, httpcore.ReadTimeout))
+        with _raise_local_errors():
+            data = self.stream.read(max_bytes, exchange.get_timeout(timeout, httpcore.ReadTimeout))
         if data:
             self._time_server(exchange)
         return data
@@ -100,7 +114,8 @@ class GuardedStream(httpcore.NetworkStream):
         exchange = current_exchange.get()
         seconds = exchange.get_timeout(timeout, httpcore.WriteTimeout)
         exchange.begin_sending()
-        self.stream.write(buffer, seconds)
+        with _raise_local_errors():
+            self.stream.write(buffer, seconds)
         self._time_server(exchange)
 
     def _time_server(self, exchange: Exchange) -> None:
@@ -116,7 +131,8 @@ class GuardedStream(httpcore.NetworkStream):
     ) -> httpcore.NetworkStream:
         """Start TLS, verifying the requested hostname rather than the IP address."""
         seconds = current_exchange.get().get_timeout(timeout, httpcore.ConnectTimeout)
-        return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
+        with _raise_local_errors():
+            return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
 
     def get_extra_info(self, info: str) -> object:
         """Delegate to the wrapped stream."""
@@ -157,7 +173,8 @@ class GuardedBackend(httpcore.NetworkBackend):
         """Resolve the host once and connect to the first IP address that responds.
 
         A configured proxy is skipped for private addresses, which resolve() returns only if the operator allows them.
-        Raises the egress policy's error if the host is blocked or cannot be resolved.
+        Raises the egress policy's error if the host is blocked or cannot be resolved, and LocalNetworkError if this
+        machine or the proxy stopped the connection.
         """
         exchange = current_exchange.get()  # the current request's deadline and egress policy
         proxy_server = proxy.get_proxy_for(host, port)
@@ -184,9 +201,15 @@ class GuardedBackend(httpcore.NetworkBackend):
             return max(deadline - time.monotonic(), 0.01)  # a timeout of zero would make the socket non-blocking
 
         def dial(address: egress_policy.IPAddress) -> httpcore.NetworkStream:
-            return self.backend.connect_tcp(str(address), dial_port, seconds_left(), local_address, socket_options)
+            with _raise_local_errors(lambda error: is_local_connect_error(error, str(address), dial_port)):
+                return self.backend.connect_tcp(str(address), dial_port, seconds_left(), local_address, socket_options)
 
-        stream = happy_eyeballs.connect_first(dial, dial_addresses, seconds_left())
+        try:
+            stream = happy_eyeballs.connect_first(dial, dial_addresses, seconds_left())
+        except (httpcore.ConnectError, httpcore.ConnectTimeout) as error:
+            if proxy_server:
+                raise LocalNetworkError(f"{proxy_server.name} is unreachable: {error}") from None
+            raise
         if proxy_server:
             stream = proxy.open_tunnel(stream, proxy_server, host, port, seconds_left)
         return GuardedStream(stream)

@@ -10,6 +10,7 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.hold_time import HoldProgress
+from rollback_portal.sdk.http_client import LocalFailure
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.undo import COMPENSATING_PLAYBOOK
@@ -54,8 +55,8 @@ def test_cancellation_reports_unverified_undo(scenario: Scenario, unverified_und
 @pytest.mark.parametrize(
     ("timing", "result"),
     [
-        ("within_seconds: 1", http.ProbeResult("/", None, "The runner is offline.", is_unknown=True)),
-        ("stable_minutes: 1", http.ProbeResult("/", None, "DNS failed.", dns_resolved=False)),
+        ("within_seconds: 1", http.ProbeResult("/", None, "The runner is offline.", LocalFailure.RUNNER)),
+        ("stable_minutes: 1", http.ProbeResult("/", None, "DNS failed.", LocalFailure.DNS)),
     ],
 )
 def test_unknown_check_undoes_nothing_until_it_fails(

@@ -55,7 +55,8 @@ def make_observation(holds: bool | None) -> CheckSample:
         (False, None, 30, "asking"),  # the grace minute applies even at the end
         (False, 4.5, 5, "asking"),
         (False, 4, 5, "failed"),
-        (None, 4, 5, "failed"),  # unreadable after a failure is not a recovery
+        (None, 4, 5, "asking"),  # unreadable after a failure is neither a recovery nor another failure
+        (None, 4, 30, "unknown"),
         (True, 4, 5, "asking"),
     ],
 )
