@@ -30,7 +30,6 @@ from apps.releases.gate import (
 )
 from apps.releases.identity import (
     ReleaseIdentity,
-    ReleaseName,
     Resolution,
     describe_ambiguity,
     list_commit_candidates,
@@ -152,7 +151,7 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
     reasons = []
     # A past rollback may no longer block the release, for example if its redeployment has been approved.
     if rollbacks := list_blocking_rollbacks(environment, name.text, name.commit, verdicts):
-        description = _describe_verdicts(name, rollbacks, environment)
+        description = _describe_verdicts(resolution, rollbacks, environment)
         reasons.append(f"{description}. {_get_advice(resolution, rollbacks)}")
 
     known_bad = [verdict for verdict in verdicts if verdict.kind == KNOWN_BAD]
@@ -160,7 +159,7 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
         first_verdict = known_bad[0]
         explanation = "" if first_verdict.is_redacted else get_known_bad_reason(first_verdict.deployment)
         quote = f" (“{explanation}”)" if explanation else ""
-        description = _describe_verdicts(name, known_bad, environment)
+        description = _describe_verdicts(resolution, known_bad, environment)
         reasons.append(f"{description}{quote}. {_get_advice(resolution, known_bad)}")
     return reasons
 
@@ -168,7 +167,8 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
 def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     """Return advice for a blocked release, suggesting a digest or commit if the requested name is ambiguous."""
     name = resolution.name
-    advice = f"Release the fix as a new version, or mark {name} as known good again with a reason."
+    marked = "that release" if verdicts[0].deployment in resolution.similar else name
+    advice = f"Release the fix as a new version, or mark {marked} as known good again with a reason."
     digests = {ReleaseIdentity.load(deployment).digest for deployment in resolution.candidates}
     digests.discard("")  # from deployments without an image digest
     names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
@@ -179,41 +179,43 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     if may_mean_several_images:
         return f"{advice} {name} may mean more than one image. Pass the image digest to say which one you deploy."
     may_be_moved_tag = not name.commit and not resolution.matches  # such as "latest", which has no certain match
-    if may_be_moved_tag:
+    if may_be_moved_tag and all(deployment.commit for deployment in resolution.similar):
         return f"{advice} If {name} now stands for other code, pass the commit to the deploy gate."
     return advice
 
 
-def _describe_verdicts(name: ReleaseName, verdicts: Sequence[Verdict], environment: Environment) -> str:
+def _describe_verdicts(resolution: Resolution, verdicts: Sequence[Verdict], environment: Environment) -> str:
     """Say that the release was rolled back or marked bad (the first verdict), and in which other environments too."""
     first = verdicts[0]
     visible_environments = {verdict.environment.name for verdict in verdicts if not verdict.is_redacted}
     other_environments = sorted(visible_environments - {first.environment.name})
-    description = f"{_describe_subject(name, first)} was {first.describe(environment.pk)}"
+    description = f"{_describe_subject(resolution, first)} was {first.describe(environment.pk)}"
     if other_environments:
         description += f", and in {', '.join(other_environments)}"
     return description
 
 
-def _describe_subject(name: ReleaseName, verdict: Verdict) -> str:
+def _describe_subject(resolution: Resolution, verdict: Verdict) -> str:
     """Return the subject of a sentence such as "abc123, deployed as v2, was rolled back".
 
     It links the requested release (`name`) to the deployment that was rolled back or marked bad. That deployment's
     version is omitted if the viewer cannot see its environment (`is_redacted`).
     """
-    deployment = verdict.deployment
+    name, deployment = resolution.name, verdict.deployment
     is_other_image = name.digest and not name.has_digest(ReleaseIdentity.load(deployment).digest)
     if is_other_image:
         release = "a release" if verdict.is_redacted else deployment.version
         return f"{name} has the same code as {release}, which"
     if verdict.is_redacted or name.has_same_label(parse_name(deployment.version)):
         return str(name)
+    if deployment in resolution.similar:
+        return f"{name} may be another name for {deployment.version}, which"
     return f"{name}, deployed as {deployment.version},"
 
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:
     """Block a release that has no rollback plan."""
-    deployment = find_latest_match(environment.deployments.all(), version, commit)
+    deployment = find_latest_match(environment.deployments.all(), version, commit, accept_similar=False)
     if has_rollback_playbook(environment, deployment):
         return []
     reason = (
@@ -230,7 +232,7 @@ def check_migrations_reversible(
 
     Migrations are declared when the release is registered.
     """
-    deployment = find_latest_match(service.deployments.all(), version, commit)
+    deployment = find_latest_match(service.deployments.all(), version, commit, accept_similar=True)
     if deployment is None:
         return []
     irreversible = [migration for migration in deployment.migrations if _is_irreversible(migration)]

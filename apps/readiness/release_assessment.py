@@ -148,7 +148,7 @@ def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:
 def _find_migration_risk(resolution: Resolution, target: Deployment) -> CheckResult | None:
     """Return an at-risk result if the release has destructive migrations that the rollback `target` does not have."""
     target_migration_ids = {migration["id"] for migration in target.migrations}
-    release_deployments = resolution.matches  # in any environment
+    release_deployments = resolution.closest  # in any environment
     release_migrations = [migration for deployment in release_deployments for migration in deployment.migrations]
     destructive_ids = {migration["id"] for migration in release_migrations if migration["kind"] != ADDITIVE}
     ids_unknown_to_target = destructive_ids - target_migration_ids

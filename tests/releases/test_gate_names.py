@@ -35,7 +35,9 @@ def test_every_name_of_the_bad_release_is_blocked_and_none_of_the_good_one(eu, u
     roll_back(replaced, target)
     for name in (*bad.list_version_names(), *bad.list_content_names(), replaced.reference, f"{bad.commit[:7]}-dirty"):
         assert "by RB-7" in check_gate(rng.choice([eu, us]), f" {name}\n"), name
-    for name in (*good.list_version_names(), *good.list_content_names(), target.reference):
+    for name in good.list_version_names():
+        assert check_gate(us, name) == check_gate(eu, name, good.commit) == "", name
+    for name in (target.version, *good.list_content_names(), target.reference):
         assert check_gate(rng.choice([eu, us]), name) == "", name
 
 

@@ -26,14 +26,14 @@ def test_every_name_finds_its_own_release_and_no_other(production, seed):
     deployments = {
         build: DeploymentFactory(
             environment=production,
-            version=rng.choice(build.list_version_names()[:-1]),
+            version=rng.choice(build.list_equal_names()),
             commit=build.commit[: rng.choice([7, 12, 40])],
             image_digest=build.digest,
         )
         for build in builds
     }
     for build, deployment in deployments.items():
-        names = [*build.list_version_names()[:-1], *build.list_content_names(), deployment.reference]
+        names = [*build.list_equal_names(), *build.list_content_names(), deployment.reference]
         for name in [*names, build.list_version_names()[-1]]:
             padded = rng.choice(["", " ", "\t"]) + name + rng.choice(["", " ", "\r\n"])
             assert find(padded) == [deployment], f"{name} for {deployment.version}"
@@ -44,8 +44,8 @@ def test_every_name_finds_its_own_release_and_no_other(production, seed):
 @pytest.mark.parametrize(
     ("stored", "name", "is_match"),
     [
-        ("1.2.0+build.5", "1.2.0-build.5", True),
-        ("1.2.0_build.5", "v1.2.0+build.5", True),
+        ("1.2.0+build.5", "1.2.0-build.5", False),
+        ("1.2.0_build.5", "v1.2.0+build.5", False),
         ("main-abc1234", COMMIT, True),
         ("sha-abc1234", "main-abc1234", True),
         ("1.2.0 (revision 3)", "app:1.2.0", True),

@@ -64,10 +64,8 @@ def get_verification(request: Request, query: Query[VerificationQuery]) -> Deplo
             deployment = _find_newest(apply_host_report(environment, report), query)
     if deployment is None:
         message = f"No deployment of {query.version} has been seen or registered in {environment}."
-        raise NotFoundError(
-            f"{message} {environment.hold_reason}".strip(),
-            code="deployment_not_found",
-        )
+        advice = environment.hold_reason or resolving.suggest_similar_name(environment.deployments.all(), query.version)
+        raise NotFoundError(f"{message} {advice}".strip(), code="deployment_not_found")
     return DeploymentResponse.from_model(deployment, request.actor)
 
 
@@ -97,6 +95,10 @@ def _find_newest(environment: Environment, query: VerificationQuery) -> Deployme
     matches = resolving.find_deployments(deployments, query.version)
     if commit := query.commit.lower():
         matches = [match for match in matches if ReleaseIdentity.load(match).may_have_commit(commit)]
+        if not matches:  # a similar name is enough if the commit confirms it
+            name = parse_name(query.version, commit)
+            similar = resolving.find_reported_deployments(deployments, query.version)
+            matches = [match for match in similar if ReleaseIdentity.load(match).has_certain_commit_of(name)]
         if not matches:
             # The version may not be registered yet, so look for its commit among deployments found only by polling.
             unregistered = deployments.filter(discovered=True)

@@ -31,7 +31,7 @@ def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bo
     """
     name = parse_name(version)
     resolution = resolve(environment.deployments.all(), name)
-    deployments = [deployment for deployment in resolution.candidates if _has_label(deployment, name)]
+    deployments = [deployment for deployment in resolution.candidates if _has_similar_label(deployment, name)]
     if has_several_commits(
         [ReleaseIdentity(commit=commit.strip()), *map(ReleaseIdentity.from_deployment, deployments)]
     ):
@@ -47,7 +47,7 @@ def _was_rolled_back_to_same_label(
 ) -> bool:
     """Return whether one of `deployments`, which are labelled `name`, was rolled back to a release with that label."""
     pin = get_active_pin(environment)  # after a rollback, this keeps production on the rollback's target
-    if pin is None or not _has_label(pin.deployment, name):
+    if pin is None or not _has_similar_label(pin.deployment, name):
         return False
     for deployment in deployments:
         has_own_configuration = deployment.is_configuration_change or deployment.configuration
@@ -66,10 +66,12 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
         return False  # both digests are known, and they differ
 
     environment = deployment.environment
-    if not _has_label(deployment, name):
-        # The version may be another name for the deployment, such as its reference.
+    if not name.has_same_label(parse_name(deployment.version)):
+        # The version may be another name for the deployment, such as its reference. A similar one needs the commit.
         resolution = resolve(environment.deployments.all(), parse_name(version))
-        if deployment not in resolution.matches:
+        has_commit = ReleaseIdentity.load(deployment).has_certain_commit_of(name)
+        is_similar = deployment in resolution.closest or _has_similar_label(deployment, name)
+        if deployment not in resolution.matches and not (is_similar and has_commit):
             return False
     if name.commit and deployment.commit:
         return ReleaseIdentity.from_deployment(deployment).has_recorded_commit(name.commit)
@@ -77,11 +79,17 @@ def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     return not is_ambiguous(environment, version, commit)
 
 
-def find_latest_match(deployments: QuerySet[Deployment], version: str, commit: str) -> Deployment | None:
+def find_latest_match(
+    deployments: QuerySet[Deployment], version: str, commit: str, *, accept_similar: bool
+) -> Deployment | None:
     """Return the latest of `deployments` that best matches `version` and `commit`, or None."""
     resolution = resolve(deployments, parse_name(version, commit))
     # Prefer exact matches, then other images of the same code, then uncertain matches.
-    matches = resolution.matches or resolution.other_builds or resolution.possible
+    matches = resolution.closest or resolution.other_builds or resolution.possible
+    if not accept_similar:
+        matches = resolution.matches or [
+            match for match in matches if ReleaseIdentity.load(match).has_same_label_or_commit(resolution.name)
+        ]
     # Among those, prefer one that CI registered, because one that was only discovered by polling has fewer details.
     registered = [match for match in matches if not match.discovered]
     preferred = registered or matches
@@ -147,7 +155,7 @@ def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) 
 
 def _list_code_verdicts(environment: Environment, name: ReleaseName) -> list[Verdict]:
     """Return the verdicts on the name's commit or version, for an image that the portal knows without its commit."""
-    same_code = resolve_release_name(environment, replace(name, digest="")).matches
+    same_code = resolve_release_name(environment, replace(name, digest="")).closest
     return _select_for_new_build(_list_verdicts(environment, same_code))
 
 
@@ -169,12 +177,12 @@ def _select_for_new_build(verdicts: Sequence[Verdict]) -> list[Verdict]:
     return selected
 
 
-def _has_label(deployment: Deployment, name: ReleaseName) -> bool:
-    return ReleaseIdentity.from_deployment(deployment).has_label(name)
+def _has_similar_label(deployment: Deployment, name: ReleaseName) -> bool:
+    return ReleaseIdentity.from_deployment(deployment).has_similar_label(name)
 
 
 def _was_label_rolled_back(deployment: Deployment, name: ReleaseName) -> bool:
     """Return True if the deployment has `name`'s version label and was rolled back to a different or unknown one."""
-    if not deployment.rolled_back_by or not _has_label(deployment, name):
+    if not deployment.rolled_back_by or not _has_similar_label(deployment, name):
         return False
-    return deployment.rolled_back_to is None or not _has_label(deployment.rolled_back_to, name)
+    return deployment.rolled_back_to is None or not _has_similar_label(deployment.rolled_back_to, name)

@@ -18,7 +18,7 @@ from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.releases.gate import lookup
 from apps.releases.gate.identification import is_visible
 from apps.releases.identity.release_identity import ReleaseIdentity
-from apps.releases.identity.resolving import Resolution, has_several_commits
+from apps.releases.identity.resolving import Resolution, describe_similar, has_several_commits
 from apps.releases.targets.eligibility import TargetStatus, get_eligibility
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.verdicts import get_verdict
@@ -105,7 +105,7 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
         reported_environment_id = requirement.source_id
 
     warnings = []
-    for deployments in _group_by_release(resolution.matches):  # each group is one release in one environment
+    for deployments in _group_by_release(resolution.closest):  # each group is one release in one environment
         if deployments[0].environment_id == reported_environment_id:
             continue
         if not any(deployment.has_failed_verification for deployment in deployments):
@@ -113,11 +113,12 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
         decisive = _select_decisive(deployments)  # the latest conclusive result, which overrides earlier failures
         if not decisive.has_failed_verification or _is_marked_good_by_user(decisive):
             continue
+        subject = resolution.name if decisive in resolution.matches else f"A release named like {resolution.name}"
         if is_visible(decisive, visibility):
-            warning = f"{resolution.name} failed verification in {decisive.environment.name}. "
+            warning = f"{subject} failed verification in {decisive.environment.name}. "
             warning += _describe_failure(decisive)
         else:
-            warning = f"{resolution.name} failed verification in another environment."
+            warning = f"{subject} failed verification in another environment."
         warnings.append(warning.strip())
     return list(dict.fromkeys(warnings))
 
@@ -154,7 +155,8 @@ def _evaluate(source: Environment, resolution: Resolution) -> _Outcome:
         return _Outcome(RequirementState.NEVER_DEPLOYED, detail)
     source_deployments = [match for match in resolution.matches if match.environment_id == source.pk]
     if not source_deployments:
-        return _Outcome(RequirementState.NEVER_DEPLOYED)
+        similar = [deployment for deployment in resolution.similar if deployment.environment_id == source.pk]
+        return _Outcome(RequirementState.NEVER_DEPLOYED, describe_similar(similar[0]) if similar else "")
 
     is_matched_by_digest = resolution.is_one_image
     deployments_per_build = [source_deployments] if is_matched_by_digest else _group_by_release(source_deployments)

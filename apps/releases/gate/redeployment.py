@@ -121,7 +121,8 @@ def get_pin_block_reason(environment: Environment, version: str, commit: str = "
         else:
             advice = "Pass the commit to the deploy gate and request approval for that commit"
         return f"{reason}. {version} refers to more than one release. {advice}."
-    return f"{reason}. Approval has not been requested."
+    advice = resolving.suggest_similar_name(environment.deployments.filter(pk=pin.deployment_id), version)
+    return f"{reason}. Approval has not been requested. {advice}".strip()
 
 
 def list_hold_warnings(environment: Environment, version: str, commit: str) -> list[str]:

@@ -38,14 +38,27 @@ def group_by_release(deployments: Sequence[DeploymentIdentity]) -> dict[str, lis
     provider's immutable ID. Missing identifiers are inferred: a deployment of "1.2.0" without a commit gets the commit
     of the other "1.2.0" deployments, if they agree. A commit with several image digests has one release for each.
     """
+    versions = _assign_versions(deployments)
     keys = _assign_commit_keys(deployments)
-    keys |= _assign_image_keys(deployments, keys)
-    keys |= _infer_missing_keys(deployments, keys)
+    keys |= _assign_image_keys(deployments, keys, versions)
+    keys |= _infer_missing_keys(deployments, keys, versions)
 
     releases: dict[str, list[DeploymentIdentity]] = {}
     for key, group in _group_by_key(deployments, keys).items():
-        releases |= _split_builds(key, group)
+        releases |= _split_builds(key, group, versions)
     return releases
+
+
+def _assign_versions(deployments: Sequence[DeploymentIdentity]) -> Keys:
+    """Return each deployment's version number, with its image repository if several have that tag."""
+    repositories = {deployment: deployment.identity.name.repository for deployment in deployments}
+    repositories_by_number = _index(repositories, lambda deployment: deployment.identity.version_number)
+    versions = {}
+    for deployment, repository in repositories.items():
+        number = deployment.identity.version_number
+        is_shared = len(repositories_by_number[number] - {""}) > 1
+        versions[deployment] = f"{repository}:{number}" if repository and is_shared else number
+    return versions
 
 
 def _group_by_key(deployments: Sequence[DeploymentIdentity], keys: Keys) -> dict[str, list[DeploymentIdentity]]:
@@ -64,20 +77,20 @@ def _group_by_key(deployments: Sequence[DeploymentIdentity], keys: Keys) -> dict
     return groups
 
 
-def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys) -> Keys:
+def _infer_missing_keys(deployments: Sequence[DeploymentIdentity], keys: Keys, versions: Keys) -> Keys:
     """Return release keys for deployments that are not in `keys`.
 
     They take the key of other deployments with the same provider ID or else version number, if those agree on one.
     """
     keys_by_id = _index(keys, _get_immutable_id)
-    keys_by_version = _index(keys, _get_version_number)
+    keys_by_version = _index(keys, versions.get)
     inferred_keys = {}
     for deployment in deployments:
         if deployment in keys:
             continue
         if key := _get_only(keys_by_id[deployment.immutable_id]):
             inferred_keys[deployment] = key
-        elif number := deployment.identity.version_number:
+        elif number := versions[deployment]:
             inferred_keys[deployment] = _get_only(keys_by_version[number]) or f"version:{number}"
     return inferred_keys
 
@@ -102,7 +115,9 @@ def get_release_fields(key: str, deployments: Sequence[DeploymentIdentity]) -> d
     }
 
 
-def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, list[DeploymentIdentity]]:
+def _split_builds(
+    key: str, deployments: list[DeploymentIdentity], versions: Keys
+) -> dict[str, list[DeploymentIdentity]]:
     """Split the deployments of one commit by image digest, because each image is a release of its own.
 
     Return them by release key. `key` ("commit:<hash>") is kept if there is only one image, and for deployments whose
@@ -119,14 +134,14 @@ def _split_builds(key: str, deployments: list[DeploymentIdentity]) -> dict[str, 
         return {key: deployments}
 
     build_keys_by_provider_id = _index(build_keys, _get_immutable_id)
-    build_keys_by_version = _index(build_keys, _get_version_number)
+    build_keys_by_version = _index(build_keys, versions.get)
     builds = defaultdict(list)
     for deployment in deployments:
         build_key = build_keys.get(deployment)
         if build_key is None:  # infer the image from deployments with the same provider ID or version, if they agree
             possible_keys = build_keys_by_provider_id[deployment.immutable_id]
             if not possible_keys:
-                possible_keys = build_keys_by_version[deployment.identity.version_number]
+                possible_keys = build_keys_by_version[versions[deployment]]
             build_key = _get_only(possible_keys) or key
         builds[build_key].append(deployment)
     return builds
@@ -157,7 +172,7 @@ def _expand_hash(commit: str, known_hashes: set[str]) -> str:
     return longest if are_same_commit else commit
 
 
-def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys) -> Keys:
+def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: Keys, versions: Keys) -> Keys:
     """Return release keys for deployments that have an image digest but no commit.
 
     The key is "commit:<hash>" if other deployments show which commit the image was built from, else "image:<digest>".
@@ -168,7 +183,7 @@ def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: K
         if deployment.identity.digest and deployment not in commit_keys
     }
     commit_keys_by_digest = _index(commit_keys, lambda deployment: deployment.identity.digest)
-    commit_keys_by_image = _match_images_by_version(image_keys, commit_keys)
+    commit_keys_by_image = _match_images_by_version(image_keys, commit_keys, versions)
     release_keys = {}
     for deployment, image_key in image_keys.items():
         candidate_keys = commit_keys_by_digest[deployment.identity.digest]
@@ -178,14 +193,14 @@ def _assign_image_keys(deployments: Sequence[DeploymentIdentity], commit_keys: K
     return release_keys
 
 
-def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict[str, set[str]]:
+def _match_images_by_version(image_keys: Keys, commit_keys: Keys, versions: Keys) -> defaultdict[str, set[str]]:
     """Map "image:<digest>" keys to the "commit:<hash>" keys of deployments that have the same version number.
 
     For example, if "1.2.0" was deployed once with only an image and once with only a commit, the two belong together.
     Versions with several images or commits are ambiguous and skipped, as are commits whose image is already known.
     """
-    commits_by_version = _index(commit_keys, _get_version_number)
-    images_by_version = _index(image_keys, _get_version_number)
+    commits_by_version = _index(commit_keys, versions.get)
+    images_by_version = _index(image_keys, versions.get)
     commits_with_image = {key for deployment, key in commit_keys.items() if deployment.identity.digest}
     commits_by_image: defaultdict[str, set[str]] = defaultdict(set)
     for version, version_images in images_by_version.items():
@@ -196,7 +211,7 @@ def _match_images_by_version(image_keys: Keys, commit_keys: Keys) -> defaultdict
     return commits_by_image
 
 
-def _index(keys: Keys, get_value: Callable[[DeploymentIdentity], str]) -> defaultdict[str, set[str]]:
+def _index(keys: Keys, get_value: Callable[[DeploymentIdentity], str | None]) -> defaultdict[str, set[str]]:
     """Map each non-empty value to the keys of the deployments that have it."""
     index = defaultdict(set)
     for deployment, key in keys.items():
@@ -213,7 +228,3 @@ def _get_only(values: Iterable[str]) -> str:
 
 def _get_immutable_id(deployment: DeploymentIdentity) -> str:
     return deployment.immutable_id
-
-
-def _get_version_number(deployment: DeploymentIdentity) -> str:
-    return deployment.identity.version_number

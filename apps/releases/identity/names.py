@@ -1,4 +1,8 @@
-"""Parses the names that CI systems, Git and registries give a release. No I/O."""
+"""Parses the names that CI systems, Git and registries give a release. No I/O.
+
+Two labels are the *same* if they differ only in notation, and *similar* if they may be one release. A similar label is
+a guess, so it can block a release but must never grant anything.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +24,11 @@ LONG_DIGEST_RE = re.compile(r"(sha\d+:[0-9a-f]{12})[0-9a-f]+$")
 IMAGE_ID_RE = re.compile(r"[0-9a-f]{12,128}")  # a digest without its algorithm, as `docker images` prints it
 GIT_PREFIX_RE = re.compile(r"^(?:refs/tags/|tags/|refs/heads/)")
 GIT_SUFFIX_RE = re.compile(r"\^(?:\{(?:commit)?\}|0)$")
-IMAGE_TAG_RE = re.compile(r"^[^\sA-Za-z]*+[A-Za-z]\S*:(?P<tag>\w[\w.+-]*)", re.ASCII)
+IMAGE_TAG_RE = re.compile(r"(?P<repository>[^\sA-Za-z]*+[A-Za-z]\S*):(?P<tag>\w[\w.+-]*)", re.ASCII)
+TIME_OF_DAY_RE = re.compile(r"[\d _.T-]\d:[0-5]\d(?![\d./])")  # its colon does not start an image tag
+DATE_STAMP_RE = re.compile(r"20\d\d[01]\d[0-3]\d[0-9a-f]{0,9}", re.IGNORECASE)  # "20260302a" only looks like a hash
 PORTAL_SUFFIX_RE = re.compile(r" \([^()]*\)$")  # added by the portal to tell deployments with one version apart
-DIRTY_SUFFIX_RE = re.compile(r"[.+_-]dirty$")
+DIRTY_SUFFIX_RE = re.compile(r"[.+_-]dirty[\d.+_-]*$")
 DESCRIBE_RE = re.compile(r"(?P<tag>.+)-(?P<distance>\d+)-g(?P<commit>[0-9a-f]{7,64})")
 MARKED_HASH_RE = re.compile(r"(?:sha|git|commit)[-_.]([0-9a-f]{7,64})", re.IGNORECASE)
 EMBEDDED_HASH_RE = re.compile(r"(?<![a-z0-9])g?([0-9a-f]{7,64})(?![a-z0-9])")
@@ -40,6 +46,9 @@ class ReleaseName:
 
     text: str  # as given, without surrounding whitespace
     label: str = ""  # the tag or branch, without a Git namespace, an image repository or a digest
+    repository: str = ""  # "acme/app" in "acme/app:1.2.0"
+    suffix: str = ""  # " (45)" in "1.2.0 (45)"
+    is_branch: bool = False
     number: str = ""  # the version number, without "v" and build metadata, such as "1.2.0-rc.1"
     build: str = ""  # the build metadata
     package: str = ""  # "api" in "api-v1.2.0"
@@ -70,10 +79,28 @@ class ReleaseName:
     @property
     def has_fixed_label(self) -> bool:
         """Whether the label stays with one release, unlike `latest` or a branch."""
-        return bool(self.number or self.hashes or BUILD_NUMBER_RE.fullmatch(self.label))
+        return bool(
+            self.number or self.hashes or BUILD_NUMBER_RE.fullmatch(self.label) or TIME_OF_DAY_RE.search(self.label)
+        )
 
     def has_same_label(self, other: ReleaseName) -> bool:
-        """Return True if both names spell the same tag or version, such as "v1.2.0+45" and "1.2.0-45"."""
+        """Return True if the names are equal apart from a leading "v" and a Git namespace, or are the same commit.
+
+        One of them may omit the image repository or the revision, as hosting providers and pipelines do.
+        """
+        if self.has_same_hash_label(other):
+            return True
+        if _conflict(self.repository, other.repository) or _conflict(self.suffix, other.suffix):
+            return False
+        if self.is_branch != other.is_branch and (self.has_fixed_label or other.has_fixed_label):
+            return False
+        return bool(self.label) and is_same_version(self.label, other.label) and self.is_modified == other.is_modified
+
+    def has_similar_label(self, other: ReleaseName) -> bool:
+        """Return True if both names may spell the same tag or version, such as "v1.2.0+45" and "1.2.0-45"."""
+        is_other_image = _conflict(self.repository.rpartition("/")[2], other.repository.rpartition("/")[2])
+        if is_other_image and self.label.isdecimal() and not self.hashes:  # "nightly:5" and "weekly:5" are unrelated
+            return False
         if (self.label and is_same_version(self.label, other.label)) or self.has_same_hash_label(other):
             return True
         if not self._is_comparable(other):  # one has no version number, or the packages differ
@@ -116,6 +143,15 @@ class ReleaseName:
         return bool(self.number and other.number) and not has_other_package
 
 
+def may_be_build_number(token: str) -> bool:
+    """Return True if hexadecimal text is more likely to be a counter or a date than a commit hash."""
+    return token.isdecimal() or bool(DATE_STAMP_RE.fullmatch(token))
+
+
+def _conflict(part: str, other_part: str) -> bool:
+    return bool(part and other_part) and part != other_part
+
+
 def _has_moved_tag_suffix(label: str) -> bool:
     """Return True if the label is marked as a tag that was reused for a different image.
 
@@ -133,7 +169,9 @@ def parse_name(text: str, commit: str = "") -> ReleaseName:
     raw_label, digest = _split_digest(text)
     is_branch = raw_label.startswith("refs/heads/")
     label = PORTAL_SUFFIX_RE.sub("", raw_label)  # "1.2.0 (revision 3)" becomes "1.2.0"
-    label = _strip_location(label, has_digest=bool(digest))  # "refs/tags/v1" becomes "v1"
+    suffix = raw_label.removeprefix(label)
+    image = None if TIME_OF_DAY_RE.search(label) else IMAGE_TAG_RE.fullmatch(label)
+    label = image["tag"] if image else _strip_location(label, has_digest=bool(digest))
     version_text = DIRTY_SUFFIX_RE.sub("", label)  # "v1-dirty" becomes "v1"
     is_dirty = version_text != label  # built from uncommitted changes
     is_modified = is_dirty or _has_moved_tag_suffix(raw_label)  # the code may differ from what the label says
@@ -145,6 +183,9 @@ def parse_name(text: str, commit: str = "") -> ReleaseName:
     return ReleaseName(
         text=text,
         label=label,
+        repository=image["repository"] if image else "",
+        suffix=suffix,
+        is_branch=is_branch,
         number=version.number,
         build=version.build,
         package=version.package,
@@ -190,9 +231,7 @@ def _split_digest(text: str) -> ImageName:
 
 
 def _strip_location(label: str, *, has_digest: bool) -> str:
-    """Reduce a Git ref or an image reference to its tag: "refs/tags/v1^{}" and "ghcr.io/acme/app:v1" both give "v1"."""
-    if image := IMAGE_TAG_RE.fullmatch(label):
-        return image["tag"]
+    """Reduce a Git ref to its tag or branch: "refs/tags/v1^{}" gives "v1"."""
     if has_digest and "/" in label and not GIT_PREFIX_RE.match(label):
         return ""  # as in "acme/app@sha256:…", which has a repository but no tag
     return GIT_SUFFIX_RE.sub("", GIT_PREFIX_RE.sub("", label))
@@ -204,7 +243,7 @@ def _find_own_commit(label: str) -> str:
         return described["commit"]
     if marked := MARKED_HASH_RE.fullmatch(label):
         return marked[1].lower()
-    return label.lower() if is_commit_hash(label) and not label.isdecimal() else ""  # digits may be a build number
+    return label.lower() if is_commit_hash(label) and not may_be_build_number(label) else ""
 
 
 def _parse_version(label: str) -> _Version:

@@ -12,9 +12,9 @@ from uuid import UUID
 
 from django.db.models import Q
 
-from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, strip_v_prefix
 from apps.releases.identity.comparison import is_commit_hash, is_same_commit, is_same_version
-from apps.releases.identity.names import ReleaseName, parse_name
+from apps.releases.identity.names import ReleaseName, may_be_build_number, parse_name
 
 MIN_DIGEST_LENGTH = 64  # hex digits
 LABEL_SUFFIX_RE = re.compile(r"(?: \(.*\)|\+[0-9a-f]{6})$")  # providers add one to distinguish rebuilds of a version
@@ -73,11 +73,11 @@ class ReleaseIdentity:
 
     @property
     def version_number(self) -> str:
-        """The normalised number, such as "1.2.0" or "api@1.2.0". Empty if absent, or for a dirty tree or moved tag."""
+        """The label, such as "1.2.0" or "api@1.2.0". Empty if it has no number, or for a dirty tree or moved tag."""
         name = self.name
         if name.is_modified or not name.number:
             return ""
-        return f"{name.package}@{name.number_with_build}" if name.package else name.number_with_build
+        return strip_v_prefix(name.label)
 
     @property
     def base_version(self) -> str:
@@ -100,13 +100,13 @@ class ReleaseIdentity:
         return self._has_same_row(other) or self.has_same_digest(other) or self.has_same_commit(other)
 
     def matches_name(self, name: ReleaseName) -> bool:
-        """Return whether the release is known by this name: its digest, reference, version or commit."""
+        """Return whether the release may be known by this name: its digest, reference, version or commit."""
         if name.has_digest(self.digest):
             return True
         if (name.digest and self.digest) or self.has_other_commit(name):
             return False
         is_reference = bool(name.text) and name.text in {self.reference, *self.aliases}
-        is_version = self.has_label(name) or self.has_version(name.text)
+        is_version = self.has_similar_label(name) or self.has_version(name.text)
         return is_reference or is_version or (self.has_commit_of(name) and not name.is_modified)
 
     def build_same_build_filter(self) -> Q:
@@ -149,7 +149,8 @@ class ReleaseIdentity:
             return False
         if self.commit and other.commit:
             return is_same_commit(self.commit, other.commit)
-        return self.name.has_same_label(other.name)
+        # A provider tells rebuilds apart by a suffix, so compare the labels without it.
+        return replace(self.name, suffix="", is_modified=other.name.is_modified).has_same_label(other.name)
 
     def complete_commit(self, commit: str) -> str:
         """Return `commit` if it adds to this one, which is empty or abbreviates it. Otherwise return this one."""
@@ -160,9 +161,9 @@ class ReleaseIdentity:
         """Return whether this is its version, with or without a leading "v" and a suffix that marks a rebuild."""
         return bool(version) and any(is_same_version(version, own) for own in (self.version, self.base_version))
 
-    def has_label(self, name: ReleaseName) -> bool:
-        """Return whether the name spells its tag or branch. A dirty tree or a moved tag matches only another."""
-        return name.has_same_label(self.name) and name.is_modified == self.name.is_modified
+    def has_similar_label(self, name: ReleaseName) -> bool:
+        """Return whether the name may spell its tag or branch. A dirty tree or a moved tag matches only another."""
+        return name.has_similar_label(self.name) and name.is_modified == self.name.is_modified
 
     def has_commit_of(self, name: ReleaseName) -> bool:
         """Return whether the name contains its recorded commit, or a hash in its version such as "build-1a2b3c4"."""
@@ -172,7 +173,18 @@ class ReleaseIdentity:
             return False
         # Digits alone, such as "20260131", may be a shared date. They count only against a certain hash.
         accepts_digits = bool(name.commit_hash) and not self.commit
-        return any(name.has_commit(token) for token in self.name.hashes if accepts_digits or not token.isdecimal())
+        return any(
+            name.has_commit(token) for token in self.name.hashes if accepts_digits or not may_be_build_number(token)
+        )
+
+    def has_certain_commit_of(self, name: ReleaseName) -> bool:
+        """Like `has_commit_of`, but one side must be known to be a commit. Two names can share any other hex string."""
+        if name.is_modified:
+            return False
+        return self.has_commit_of(name) if name.commit_hash else any(map(self.has_recorded_commit, name.hashes))
+
+    def has_same_label_or_commit(self, name: ReleaseName) -> bool:
+        return name.has_same_label(self.name) or self.has_certain_commit_of(name)
 
     def has_other_commit(self, name: ReleaseName) -> bool:
         """Return whether the commit that was passed with the name rules this release out."""

@@ -23,17 +23,23 @@ NUMERIC_PREFIX_RE = re.compile(r"[\d.]+")
 
 @dataclass(frozen=True)
 class Resolution:
-    """The deployments that a name refers to, each list latest first."""
+    """The deployments that a name refers to, each list latest first. Only `matches` may grant anything."""
 
     name: ReleaseName
-    matches: Sequence[Deployment] = ()  # it identifies these
+    matches: Sequence[Deployment] = ()  # it identifies these by digest, commit, reference or an equal name
+    closest: Sequence[Deployment] = ()  # the matches, and those that it probably spells differently
     possible: Sequence[Deployment] = ()  # it may mean these, or it has the moving label that they had
     other_builds: Sequence[Deployment] = ()  # it would identify these, but for its digest
 
     @property
     def candidates(self) -> list[Deployment]:
         """The deployments that the name identifies or may mean."""
-        return [*self.matches, *self.possible]
+        return [*self.closest, *self.possible]
+
+    @property
+    def similar(self) -> list[Deployment]:
+        """The deployments that the name only resembles."""
+        return [deployment for deployment in self.closest if deployment not in self.matches]
 
     @property
     def is_one_image(self) -> bool:
@@ -63,6 +69,29 @@ def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deplo
     return list(latest_first.filter(Q(aliases__contains=[name]) | Q(merged_ids__overlap=ids)))
 
 
+def find_reported_deployments(deployments: QuerySet[Deployment], version: str) -> list[Deployment]:
+    """Like `find_deployments`, but fall back to similar names: an application may report "1.2.0+45" as "1.2.0"."""
+    if matches := find_deployments(deployments, version):
+        return matches
+    # A deployment that only the version endpoint reported is already spelled as the application spells it.
+    resolution = resolve(deployments.exclude(discovered=True, confirmed=None), parse_name(version))
+    same_label = [row for row in resolution.possible if resolution.name.has_similar_label(parse_name(row.version))]
+    return resolution.similar or ([] if resolution.name.digest else same_label)
+
+
+def suggest_similar_name(deployments: QuerySet[Deployment], name: str) -> str:
+    """Return advice for a name that identifies none of the deployments, or "" if it resembles none either."""
+    resolution = resolve(deployments, parse_name(name))
+    others = [row for row in resolution.candidates if not resolution.name.has_same_label(parse_name(row.version))]
+    return describe_similar(others[0]) if others and not resolution.matches else ""
+
+
+def describe_similar(deployment: Deployment) -> str:
+    """Return advice for a name that only resembles the deployment's."""
+    commit = " or its commit" if ReleaseIdentity.from_deployment(deployment).commit_hash else ""
+    return f"If you mean {deployment.version}, pass that name{commit}."
+
+
 def _find_by_other_spelling(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
     """Return the deployments that match the parsed name, as "1.2.0" matches "refs/tags/v1.2.0"."""
     resolution = resolve(deployments, parse_name(name))
@@ -81,7 +110,7 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     candidates = _load_candidates(deployments, name)
     same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.identity.digest)]
     if same_image:
-        return Resolution(name, matches=same_image)
+        return Resolution(name, matches=same_image, closest=same_image)
 
     candidates = [candidate for candidate in candidates if not candidate.identity.has_other_commit(name)]
     matches = _select_matches(name, candidates, environment_id)
@@ -96,9 +125,11 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     def is_other_image(candidate: _Candidate) -> bool:
         return bool(name.digest and candidate.identity.digest)
 
+    closest = [match for match in matches if not is_other_image(match)]
     return Resolution(
         name,
-        matches=[match.deployment for match in matches if not is_other_image(match)],
+        matches=[match.deployment for match in closest if _identifies(name, match, environment_id)],
+        closest=[match.deployment for match in closest],
         possible=[candidate.deployment for candidate in possible if not is_other_image(candidate)],
         other_builds=[match.deployment for match in matches if is_other_image(match)],
     )
@@ -107,13 +138,16 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
 def is_reported_version(deployment: Deployment, version: str) -> bool:
     """Return whether what a version endpoint reports is this deployment.
 
-    One query if they differ only in build metadata, because another deployment may have exactly that version.
+    Runs queries if the names are only similar, because another deployment may have exactly that version.
     """
     identity, name = ReleaseIdentity.from_deployment(deployment), parse_name(version)
-    if identity.matches_name(name):
+    is_only_similar = identity.has_similar_label(name) and not identity.has_same_label_or_commit(name)
+    if identity.matches_name(name) and not is_only_similar:
         return True
+    if not (is_only_similar or identity.differs_only_in_metadata(name)):
+        return False
     deployments = Deployment.objects.filter(environment=deployment.environment_id)
-    return identity.differs_only_in_metadata(name) and deployment in find_deployments(deployments, version)
+    return deployment in find_reported_deployments(deployments, version)
 
 
 def has_several_commits(identities: Iterable[ReleaseIdentity]) -> bool:
@@ -230,11 +264,11 @@ def _build_label_filter(name: ReleaseName) -> Q:
 def _select_matches(
     name: ReleaseName, candidates: Sequence[_Candidate], environment_id: UUID | None
 ) -> list[_Candidate]:
-    """Return the candidates with the name's version, provider reference or commit, in their original order."""
+    """Return the candidates that seem to have the name's version, reference or commit, in their original order."""
     same_version = {
         candidate
         for candidate in candidates
-        if (name.has_fixed_label and candidate.identity.has_label(name))
+        if (name.has_fixed_label and candidate.identity.has_similar_label(name))
         or _has_reference(name, candidate, environment_id)
     }
     same_commit: set[_Candidate] = set()
@@ -255,6 +289,15 @@ def _select_matches(
     return [candidate for candidate in candidates if candidate in matches]
 
 
+def _identifies(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
+    """Return True if the name is certainly the candidate's, and not only similar to it."""
+    return (
+        (name.has_fixed_label and name.has_same_label(candidate.identity.name))
+        or candidate.identity.has_certain_commit_of(name)
+        or _has_reference(name, candidate, environment_id)
+    )
+
+
 def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUID | None) -> bool:
     """Return True if the name is one of the hosting provider's identifiers for the deployment, or an alias of it."""
     deployment = candidate.deployment
@@ -262,12 +305,13 @@ def _has_reference(name: ReleaseName, candidate: _Candidate, environment_id: UUI
     spellings = [name.text]
     if name.has_fixed_label:  # a tag such as "v1.2.0" that, unlike "latest", is not reused for later releases
         references.update(deployment.aliases)
-        spellings.append(name.label)
+        if not (name.suffix or name.is_branch):
+            spellings.append(name.label)
     if not any(spelling in references for spelling in spellings):
         return False
 
     # The name is also the deployment's version, so leave the decision to the rules for versions.
-    if name.has_same_label(candidate.identity.name):
+    if name.has_similar_label(candidate.identity.name):
         return False
     if not COUNTER_RE.fullmatch(name.label):
         return True
@@ -285,7 +329,7 @@ def _may_match(name: ReleaseName, candidate: _Candidate, environment_id: UUID | 
     """
     if name.is_modified and candidate.identity.has_commit_of(name):  # modified: a dirty working tree or a moved tag
         return True
-    if name.has_same_label(candidate.identity.name):  # the same tag or branch
+    if name.has_similar_label(candidate.identity.name):  # the same tag or branch
         if name.has_fixed_label:  # such as "v1.2.0", which means the same release everywhere
             return True
         # A reused name such as "main" counts in another environment only if there is no commit to go by.

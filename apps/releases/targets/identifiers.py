@@ -33,7 +33,10 @@ def get_by_identifier(environment: Environment, text: str, *, query_host: bool =
     """
     matches = _find_matches(environment, text, query_host=query_host)
     if not matches:
-        raise InvalidInputError("target: no matching deployment found.", code="unknown_reference", field="target")
+        advice = resolving.suggest_similar_name(environment.deployments.all(), text)
+        raise InvalidInputError(
+            f"target: no matching deployment found. {advice}".strip(), code="unknown_reference", field="target"
+        )
 
     # Ignore duplicates that are waiting to be merged into another match.
     matches = [match for match in matches if find_survivor(match, matches) is None]

@@ -27,7 +27,7 @@ from apps.deployments.models import (
 )
 from apps.deployments.services import get_deployment_names, lock_environment
 from apps.releases.identity.release_identity import has_same_code
-from apps.releases.identity.resolving import find_deployments, is_reported_version
+from apps.releases.identity.resolving import find_reported_deployments, is_reported_version
 from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
@@ -401,7 +401,7 @@ def _store_url_report(environment: Environment, version: str, observed_at: datet
 
 def _resolve_reported_version(environment: Environment, version: str, observed_at: datetime) -> Deployment | None:
     """Return the deployment that the version names, creating it if needed, or None if it may mean different code."""
-    matches = find_deployments(environment.deployments.all(), version)
+    matches = find_reported_deployments(environment.deployments.all(), version)
     if not matches:
         return get_or_create_release(environment, reference=version, hosted=None, observed_at=observed_at)
     if not all(has_same_code(match, matches[0]) for match in matches):

@@ -215,6 +215,14 @@ def _find_seen_at_url(environment: Environment, registration: Registration) -> D
     identity = registration.identity
     for deployment in unregistered[:MAX_UNREGISTERED_CANDIDATES]:
         name = parse_name(deployment.version)
+        is_known_good = deployment.has_passed_verification or deployment.good
+        is_certain = (
+            identity.has_same_label_or_commit(name)
+            or name.has_digest(identity.digest)
+            or name.text == identity.reference
+        )
+        if is_known_good and not is_certain:
+            continue
         # Every build of "1.2.0" differs from it only in metadata, and a later one must not inherit its verdict.
         is_recent = abs(registration.deployed_at - deployment.deployed_at) <= matching.MAX_REGISTRATION_GAP
         if identity.matches_name(name) or (is_recent and identity.differs_only_in_metadata(name)):

@@ -13,7 +13,7 @@ class Build:
     commit: str
     digest: str
 
-    def list_version_names(self):
+    def list_equal_names(self):
         number = self.number
         return [
             number,
@@ -21,8 +21,14 @@ class Build:
             f"V{number}",
             f"refs/tags/v{number}",
             f"refs/tags/{number}^{{}}",
-            f"app:{number}",
             f"registry.example:5000/team/app:v{number}",
+        ]
+
+    def list_version_names(self):
+        number = self.number
+        return [
+            *self.list_equal_names(),
+            f"app:{number}",
             f"app@{number}",
             f"app-v{number}",
             f"release/{number}",
