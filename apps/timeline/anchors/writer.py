@@ -23,6 +23,7 @@ from apps.timeline.anchors import lines
 from apps.timeline.anchors.files import try_lock
 from apps.timeline.anchors.lines import Anchor
 from apps.timeline.anchors.signatures import SigningKey, get_active_key
+from apps.timeline.anchors.tail import find_latest_anchors
 from apps.timeline.models import ChainHead, Event
 
 logger = logging.getLogger(__name__)
@@ -120,7 +121,10 @@ def _log_if_rewritten(head: ChainHead, last_anchor: Anchor) -> None:
 
 
 def read_latest_anchors() -> dict[str, Anchor]:
-    """Return the latest anchor per organisation id; empty if there is no file yet. Raises OSError."""
+    """Return the latest anchor per organisation id; empty if there is no file yet. Raises OSError.
+
+    Reads the whole file, to include organisations that a restored database lacks.
+    """
     anchors: dict[str, Anchor] = {}
     with contextlib.suppress(FileNotFoundError), settings.ANCHOR_FILE.open("rb") as file:
         for line in file:
@@ -132,9 +136,10 @@ def read_latest_anchors() -> dict[str, Anchor]:
 
 def find_oldest_unanchored_at() -> datetime | None:
     """Return the time of the oldest audit event that no signed checkpoint (anchor) covers, or None. Raises OSError."""
-    latest_anchors = read_latest_anchors()
+    heads = dict(ChainHead.objects.filter(seq__gt=0).values_list("organisation_id", "seq"))
+    latest_anchors = find_latest_anchors(settings.ANCHOR_FILE, set(map(str, heads)))
     unanchored_times = []
-    for organisation_id, head_seq in ChainHead.objects.values_list("organisation_id", "seq"):
+    for organisation_id, head_seq in heads.items():
         last_anchor = latest_anchors.get(str(organisation_id))
         anchored_seq = last_anchor.seq if last_anchor else 0
         if anchored_seq < head_seq:
