@@ -42,6 +42,7 @@ pytest_plugins = [
     "tests.timing",
     "tests.live_failures",
     "tests.budget",
+    "tests.password_hashing",
     "tests.quick",
     "tests.ci",
     "tests.strict_templates",

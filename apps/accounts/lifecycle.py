@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
+from django.contrib.auth.hashers import make_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError, transaction
 from django.db.models import Model
@@ -70,13 +71,13 @@ def add_person(
     by: Actor,
     name: str = "",
     roles: Iterable[str] = (),
-    password: str | None = None,
+    password_hash: str | None = None,
     user: User | None = None,
 ) -> Person:
     """Add a person with the given role slugs, linked to `user` or else to the user with this email, who may be new.
 
-    Sensitive roles may wait for a second person's approval. `password` applies only to a new user. Raises
-    InvalidInputError for an invalid or duplicate email, or an unknown role.
+    Sensitive roles may wait for a second person's approval. `password_hash` applies only to a new user; hashing is
+    too slow for a transaction. Raises InvalidInputError for an invalid or duplicate email, or an unknown role.
     """
     may(by, ADMINISTER, organisation).raise_if_denied()
     normalised_email = email.strip().lower()
@@ -92,7 +93,7 @@ def add_person(
     if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
         raise InvalidInputError(duplicate_message, field="email")
     requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
-    person.user = user or _get_or_create_user(normalised_email, name.strip(), password)
+    person.user = user or _get_or_create_user(normalised_email, name.strip(), password_hash)
     try:
         with transaction.atomic():
             person.save()
@@ -383,9 +384,9 @@ def _get_role(organisation: Organisation, slug: str) -> Role:
     return role
 
 
-def _get_or_create_user(email: str, name: str, password: str | None) -> User:
+def _get_or_create_user(email: str, name: str, password_hash: str | None) -> User:
     existing_user = User.objects.filter(email=email).first()
-    return existing_user or User.objects.create_user(email, password, name=name)
+    return existing_user or User.objects.create(email=email, name=name, password=password_hash or make_password(None))
 
 
 def _clean_phone(raw_phone: str) -> str:

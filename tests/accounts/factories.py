@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import factory
+from django.contrib.auth.hashers import make_password
 from factory.django import DjangoModelFactory
 
 from apps.accounts import lifecycle
@@ -58,7 +59,8 @@ class PersonFactory(DjangoModelFactory):
 
     @classmethod
     def _create(cls, model: type[Person], *args: Any, **kwargs: Any) -> Person:
-        return lifecycle.add_person(kwargs.pop("organisation"), by=SYSTEM, **kwargs)
+        password_hash = make_password(kwargs.pop("password"))
+        return lifecycle.add_person(kwargs.pop("organisation"), by=SYSTEM, password_hash=password_hash, **kwargs)
 
 
 class RoleFactory(DjangoModelFactory):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from django.contrib.auth.hashers import make_password
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token, User
@@ -41,7 +42,7 @@ def test_adding_person_is_audited(ada: Person, team: Organisation) -> None:
 
 def test_existing_account_is_reused_without_changing_password(mallory: Person, team: Organisation) -> None:
     password_hash = User.objects.get(email=mallory.email).password
-    person = lifecycle.add_person(team, email=mallory.email, by=SYSTEM, password="taken over")
+    person = lifecycle.add_person(team, email=mallory.email, by=SYSTEM, password_hash=make_password("taken over"))
     assert person.user == mallory.user
     assert User.objects.get(email=mallory.email).password == password_hash
     assert person.name == "mallory"  # derived from the email, not copied from the other organisation

@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from django.contrib.auth.hashers import make_password
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person
@@ -31,7 +32,7 @@ def demo_people(db: None, demo_password: str) -> dict[str, Person]:
             email=f"{role}@{MAIN_TEAM.slug}.example",
             name=MAIN_TEAM.people[role],
             roles=[role],
-            password=demo_password,
+            password_hash=make_password(demo_password),
             by=SYSTEM,
         )
         for role in ("incident-commander", "stakeholder", "founder")

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from allauth.mfa.models import Authenticator
+from django.contrib.auth.hashers import make_password
 from django.core.management import call_command
 from django.test import Client
 
@@ -75,7 +76,12 @@ def replace_with_copy(person: Person, password: str) -> Person:
     create_service(person.organisation, by=SYSTEM, slug="portal", name="Portal")
     Person.objects.filter(pk=person.pk).update(email="former@harbour.example")
     User.objects.filter(pk=person.user_id).update(email="former@harbour.example")
-    fields = {"email": person.email, "name": person.name, "roles": ["founder"], "password": password}
+    fields = {
+        "email": person.email,
+        "name": person.name,
+        "roles": ["founder"],
+        "password_hash": make_password(password),
+    }
     return lifecycle.add_person(person.organisation, by=SYSTEM, **fields)
 
 

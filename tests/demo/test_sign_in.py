@@ -5,6 +5,7 @@ from io import StringIO
 from typing import Any
 
 import pytest
+from django.contrib.auth.hashers import make_password
 from django.core.management import call_command
 from django.test import Client
 
@@ -79,7 +80,9 @@ def test_remote_visitor_needs_the_password(demo_password: str, options: dict[str
 @pytest.mark.parametrize("email", ["ada@harbour.example", "admin@motion-mavericks.example"])
 def test_account_that_was_not_seeded_is_refused(demo_people: dict[str, Person], demo_password: str, email: str) -> None:
     organisation = demo_people["founder"].organisation
-    lifecycle.add_person(organisation, email=email, name="Ada", roles=["admin"], password=demo_password, by=SYSTEM)
+    lifecycle.add_person(
+        organisation, email=email, name="Ada", roles=["admin"], password_hash=make_password(demo_password), by=SYSTEM
+    )
     assert_refused(make_client(), email)
 
 

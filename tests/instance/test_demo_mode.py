@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from django.contrib.auth.hashers import make_password
 from django.core.management import CommandError, call_command
 from django.test import Client
 
@@ -75,7 +76,7 @@ def demo_admin(db: None) -> Person:
     pulse = OrganisationFactory(slug="pulse", name="Pulse")
     name = next(team.people["admin"] for team in TEAMS if team.slug == "pulse")
     admin_fields = {"email": "admin@pulse.example", "name": name, "roles": ["admin"]}
-    return lifecycle.add_person(pulse, password=PASSWORD, by=SYSTEM, **admin_fields)
+    return lifecycle.add_person(pulse, password_hash=make_password(PASSWORD), by=SYSTEM, **admin_fields)
 
 
 def test_demo_database_cannot_be_prepared_as_installation(demo_admin: Person) -> None:

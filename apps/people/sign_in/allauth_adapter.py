@@ -10,6 +10,7 @@ from threading import Thread
 from allauth.account.adapter import DefaultAccountAdapter
 from allauth.core import context
 from django.conf import settings
+from django.contrib.auth.hashers import make_password
 from django.db import connections, transaction
 from django.http import HttpRequest
 from django.urls import reverse
@@ -21,6 +22,7 @@ from apps.accounts.authentication import list_active_people, revoke_sessions
 from apps.accounts.events import PASSWORD_CHANGED
 from apps.accounts.models import User
 from apps.core.email_layout import render_email
+from apps.core.exceptions import ApplicationError
 from apps.people.sign_in import audit
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation.row_security import unrestricted
@@ -71,22 +73,33 @@ class AccountAdapter(DefaultAccountAdapter):
         finally:
             connections.close_all()  # this runs in its own thread, whose database connections Django does not close
 
-    @transaction.atomic
     def set_password(self, user: User, password: str) -> None:
-        """Save a new password, and revoke the user's API tokens and all sessions except the current one."""
+        """Save a new password, and revoke the user's API tokens and all sessions except the current one.
+
+        Raises ApplicationError if the password has changed since `user` was loaded, so a reset link works only once.
+        """
         is_first_password = not user.has_usable_password()
-        super().set_password(user, password)
-        if is_first_password:  # for a user with exactly one invitation, setting a password implies accepting it
-            membership.accept_sole_invitation(user)
-        request = context.request
-        current_session_key = request.session.session_key if request.user == user else None
-        revoke_sessions(user, except_key=current_session_key)
-        with unrestricted():  # bypass row-level security to reach all of the user's organisations
-            for person in list_active_people(user):
-                revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
-                token_suffix = f" and {format_count(revoked_count, 'token')}" if revoked_count else ""
-                revoked_description = f"Other sessions{token_suffix}"
-                record_event(PASSWORD_CHANGED, person, by=person, ended=revoked_description)
+        password_hash = make_password(password)  # too slow for a transaction
+        with transaction.atomic():
+            updated_count = User.objects.filter(pk=user.pk, password=user.password).update(password=password_hash)
+            if not updated_count:
+                raise ApplicationError(
+                    "Another request has just changed your password, so this one changed nothing. "
+                    "Sign in with the new password, or reset it.",
+                    code="stale",
+                )
+            user.password = password_hash
+            if is_first_password:  # for a user with exactly one invitation, setting a password implies accepting it
+                membership.accept_sole_invitation(user)
+            request = context.request
+            current_session_key = request.session.session_key if request.user == user else None
+            revoke_sessions(user, except_key=current_session_key)
+            with unrestricted():  # bypass row-level security to reach all of the user's organisations
+                for person in list_active_people(user):
+                    revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
+                    token_suffix = f" and {format_count(revoked_count, 'token')}" if revoked_count else ""
+                    revoked_description = f"Other sessions{token_suffix}"
+                    record_event(PASSWORD_CHANGED, person, by=person, ended=revoked_description)
 
     @transaction.atomic
     def login(self, request: HttpRequest, user: User) -> None:

@@ -7,6 +7,7 @@ import secrets
 from datetime import timedelta
 
 from django.conf import settings
+from django.contrib.auth.hashers import make_password
 from django.db import transaction
 from django.utils import timezone
 
@@ -44,20 +45,21 @@ def get_valid_link(secret: str) -> SetUpLink:
     return link
 
 
-@transaction.atomic
 def set_up(
     secret: str, *, slug: str, organisation: str, time_zone: str, email: str, name: str, password: str
 ) -> Person:
     """Consume the link, create the organisation and its first administrator, and return that person."""
     link = get_valid_link(secret)
-    link = SetUpLink.objects.select_for_update().get(pk=link.pk)
-    get_valid_link(secret)  # check again under the row lock
-    new_organisation = lifecycle.create_organisation(slug, name=organisation, time_zone=time_zone, by=SYSTEM)
-    person = lifecycle.add_person(
-        new_organisation, email=email, name=name, roles=[ADMINISTRATOR], password=password, by=SYSTEM
-    )
-    link.used_at = timezone.now()
-    link.save(update_fields=["used_at"])
+    password_hash = make_password(password)  # too slow for a transaction
+    with transaction.atomic():
+        SetUpLink.objects.select_for_update().filter(pk=link.pk).first()  # a newer link may have replaced it
+        get_valid_link(secret)  # check again under the row lock
+        new_organisation = lifecycle.create_organisation(slug, name=organisation, time_zone=time_zone, by=SYSTEM)
+        person = lifecycle.add_person(
+            new_organisation, email=email, name=name, roles=[ADMINISTRATOR], password_hash=password_hash, by=SYSTEM
+        )
+        link.used_at = timezone.now()
+        link.save(update_fields=["used_at"])
     return person
 
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from allauth.socialaccount.models import SocialAccount
 from django.conf import settings
+from django.contrib.auth.hashers import make_password
 from django.core import signing
 from django.db import transaction
 from django.urls import reverse
@@ -135,27 +136,28 @@ def get_valid_link(secret: str) -> InviteLink:
     return InviteLink(person, person.user, copied_by)
 
 
-@transaction.atomic
 def redeem(secret: str, *, password: str) -> None:
     """Set the password and accept the invitation. Raises NotFoundError if the link is no longer valid."""
     link = get_valid_link(secret)
-    User.objects.select_for_update(no_key=True).get(pk=link.user.pk)
-    link = get_valid_link(secret)  # again under the row lock, because a concurrent request may have used it
-    person = link.person
-    user = link.user
-    if user.is_email_unverified:
-        # Someone else may have set up this account through a copied link, so revoke its existing credentials.
-        reclaim_account(user)
-    user.set_password(password)
-    user.save(update_fields=["password"])
-    if person.is_invited:
-        membership.accept(person.pk, by=user)
-    # A link that an administrator copied, unlike an emailed one, does not prove ownership of the email address.
-    if link.copied_by:
-        User.objects.filter(pk=user.pk).update(is_email_unverified=True)
-        with unrestricted():  # suspends the row-level security filter on the current organisation
-            Person.objects.filter(pk=person.pk).update(invite_link_copied_by=link.copied_by.pk)
-            record_event(INVITE_LINK_USED, person, by=person, name=person.name, copied_by=link.copied_by.name)
+    password_hash = make_password(password)  # too slow for a transaction
+    with transaction.atomic():
+        User.objects.select_for_update(no_key=True).get(pk=link.user.pk)
+        link = get_valid_link(secret)  # again under the row lock, because a concurrent request may have used it
+        person = link.person
+        user = link.user
+        if user.is_email_unverified:
+            # Someone else may have set up this account through a copied link, so revoke its existing credentials.
+            reclaim_account(user)
+        user.password = password_hash
+        user.save(update_fields=["password"])
+        if person.is_invited:
+            membership.accept(person.pk, by=user)
+        # A link that an administrator copied, unlike an emailed one, does not prove ownership of the email address.
+        if link.copied_by:
+            User.objects.filter(pk=user.pk).update(is_email_unverified=True)
+            with unrestricted():  # suspends the row-level security filter on the current organisation
+                Person.objects.filter(pk=person.pk).update(invite_link_copied_by=link.copied_by.pk)
+                record_event(INVITE_LINK_USED, person, by=person, name=person.name, copied_by=link.copied_by.name)
 
 
 def _may_set_password(user: User, *, is_copied: bool) -> bool:

@@ -3,6 +3,7 @@
 import sys
 from typing import Any
 
+from django.contrib.auth.hashers import make_password
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
@@ -99,7 +100,7 @@ class Command(BaseCommand):
                 email=email,
                 name=options["name"],
                 roles=roles,
-                password=password,
+                password_hash=make_password(password),
                 by=SYSTEM,
             )
         self.stdout.write(f"Added {person.email} to {organisation.name}.")
