@@ -117,7 +117,8 @@ def observe_trigger(trigger: Notification) -> Observation:
         marker=str(trigger.pk),
         reason=trigger.deduplication_key,
     )
-    call = ActionCall("trigger", {"summary": trigger.text[:MAX_SUMMARY_LENGTH]})
+    # The lookup uses only the key, but a valid call needs a summary even after retention has cleared the text.
+    call = ActionCall("trigger", {"summary": trigger.text[:MAX_SUMMARY_LENGTH] or trigger.deduplication_key})
     return registry.get_provider(connection.provider).observe(load_config(connection), call, attempt)
 
 

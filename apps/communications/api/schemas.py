@@ -61,7 +61,7 @@ class NotificationResponse(ResponseSchema):
     person: str | None = Field(description="The recipient's email address, for a message to one user")
     notification_rule: Annotated[str | None, Formerly("route")] = Field(description="Name of the notification rule")
     update: UUID | None
-    text: str
+    text: str = Field(description="Empty after the `notification-text` retention period")
     state: str = Field(description="`waiting`, `sending`, `delivered` or `given_up`")
     attempts: int
     last_error: str

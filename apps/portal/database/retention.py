@@ -17,13 +17,16 @@ from django.db import connection
 from django.db.models import Model, QuerySet
 
 from apps.accounts.models import IdempotentResponse
+from apps.chat.models import LiveMessageKind
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import RegistryImage
 from apps.detection import alert_storage
 from apps.health.models import VerificationSample
-from apps.providers.models import Delivery, Receipt, RejectedDelivery, RunnerJob
+from apps.notifications.formats import get_chat_provider
+from apps.notifications.models import Notification
+from apps.providers.models import Connection, Delivery, Receipt, RejectedDelivery, RunnerJob
 from apps.rollbacks.models import LogLine, RowCount
 from apps.webhooks.models import WebhookDelivery
 
@@ -46,7 +49,7 @@ DELETE_PROBE_ROUNDS_SQL = """
 
 @dataclass(frozen=True)
 class RetentionRule:
-    """How long one kind of data is kept. `delete_batch` deletes up to DELETE_BATCH_SIZE rows and counts them.
+    """How long one kind of data is kept. `delete_batch` deletes or clears up to DELETE_BATCH_SIZE rows and counts them.
 
     Below `min_days` the portal would lose data that it still needs.
     """
@@ -130,6 +133,22 @@ def _delete_verification_samples(before: datetime) -> int:
     return _delete_batch(VerificationSample.objects.filter(measured_at__lt=before, observation__finished_at__lt=before))
 
 
+def _clear_notification_text(before: datetime) -> int:
+    """Clear the text of finished notifications. Their rows stay, because they prevent duplicates.
+
+    A status update or an incident's card in chat can be edited at any time, which needs its text.
+    """
+    expired = (
+        Notification.objects.filter(state__in=["delivered", "given_up"], created_at__lt=before)
+        .exclude(text="")
+        .exclude(live_message__kind=LiveMessageKind.INCIDENT)
+    )
+    update_connections = Connection.objects.filter(pk__in=expired.exclude(update=None).values("connection"))
+    chats = list(filter(get_chat_provider, update_connections))
+    batch = expired.exclude(update__isnull=False, connection__in=chats).values("pk")[:DELETE_BATCH_SIZE]
+    return Notification.objects.filter(pk__in=batch).update(text="")
+
+
 def _by_age(model: type[Model], timestamp_field: str) -> Callable[[datetime], int]:
     """Return a `delete_batch` function for the rows whose timestamp is before the cutoff."""
     return lambda before: _delete_batch(model._default_manager.filter(**{f"{timestamp_field}__lt": before}))
@@ -149,6 +168,7 @@ RETENTION_RULES: Mapping[str, RetentionRule] = {
     "deliveries": RetentionRule(400, _by_age(Delivery, "processed_at"), min_days=7),  # senders may retry for days
     "rejected-deliveries": RetentionRule(30, _by_age(RejectedDelivery, "last_received_at")),
     "outgoing-webhooks": RetentionRule(30, _by_age(WebhookDelivery, "created_at"), min_days=7),  # retried for days
+    "notification-text": RetentionRule(90, _clear_notification_text, min_days=7),  # a late failure report quotes it
     "alerts": RetentionRule(30, _delete_alerts, min_days=14),  # a suppressed alert must outlast its maintenance
     "incident-alerts": RetentionRule(400, _delete_incident_alerts, min_days=7),  # after the incident ends
     "probes": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
