@@ -82,6 +82,14 @@ def _run_runner(stack: BenchmarkStack, args: Args) -> None:
     print(runner.format_table(runner.measure(stack, args.rollbacks or 20, args.seconds)))
 
 
+def _run_runner_cpu(stack: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
+    from tests.benchmarks import runner_cpu
+    from tests.runners.docker.conftest import find_skip_reason
+
+    print(find_skip_reason() or runner_cpu.format_table(runner_cpu.measure(stack, args.seconds)))
+
+
 def _run_paging(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import paging
@@ -105,6 +113,7 @@ BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
     "monitoring": _run_monitoring,
     "readiness": _run_readiness,
     "runner": _run_runner,
+    "runner-cpu": _run_runner_cpu,
     "paging": _run_paging,
     "catalogue": _run_catalogue,
     "profile": _run_profile,
@@ -134,7 +143,10 @@ def main() -> None:
         "--environments", type=int, default=600, help="`monitoring` and `readiness`: number of environments"
     )
     parser.add_argument(
-        "--seconds", type=float, default=60, help="`monitoring` and `readiness`: length of a round; `runner`: idle time"
+        "--seconds",
+        type=float,
+        default=60,
+        help="`monitoring` and `readiness`: length of a round; `runner` and `runner-cpu`: idle time",
     )
     parser.add_argument(
         "--action", default="second", help='`hundred`: "nothing" (no-op) or "second" (a one-second provider call)'

@@ -54,18 +54,11 @@ class Measurements:
 
 def measure(stack: BenchmarkStack, rollbacks: int, idle_seconds: float) -> Measurements:
     """Run the downloaded single file against a web process and a worker. Half of the idle time precedes the jobs."""
-    port, team, site = free_port(), Team.make(), Site(stack.data_dir.root / "site")
-    stack.start(children.build_web(ListenAddress("127.0.0.1", port, "up"), stack.env))
-    start_workers(stack, 1)
-    portal_url, archive_path = f"http://127.0.0.1:{port}", site.directory / "runner.pyz"
-    wait_until(lambda: _download(portal_url + reverse("runner_zipapp"), archive_path), READY_TIMEOUT_SECONDS, 0.5)
+    team, site = Team.make(), Site(stack.data_dir.root / "site")
+    port = start_portal(stack)
     runner, token = runners.create_runner(team.organisation, by=SYSTEM, name="web-1", environments=["production"])
-    process = RunnerProcess(
-        site.directory,
-        site.build_configuration() + OTHER_TARGETS.format(directory=site.directory, port=port),
-        {"PORTAL_URL": portal_url, "RUNNER_ENROLMENT_TOKEN": token},
-        program=(os.path.realpath(sys.executable), str(archive_path)),  # outside the virtual environment
-    )
+    configuration = site.build_configuration() + OTHER_TARGETS.format(directory=site.directory, port=port)
+    process = build_runner(site.directory, configuration, port, token)
     try:
         process.start()
         rss_before_jobs = _sample_rss(process, idle_seconds / 2)
@@ -77,6 +70,26 @@ def measure(stack: BenchmarkStack, rollbacks: int, idle_seconds: float) -> Measu
         return Measurements(latencies[WARMUP_RUNS:], rss_before_jobs, _sample_rss(process, idle_seconds / 2))
     finally:
         process.kill()
+
+
+def start_portal(stack: BenchmarkStack) -> int:
+    """Start a web process and a worker, and return the port."""
+    port = free_port()
+    stack.start(children.build_web(ListenAddress("127.0.0.1", port, "up"), stack.env))
+    start_workers(stack, 1)
+    return port
+
+
+def build_runner(directory: Path, configuration: str, port: int, token: str) -> RunnerProcess:
+    """Download the single file from the portal, and return its process, which is not started yet."""
+    portal_url, archive_path = f"http://127.0.0.1:{port}", directory / "runner.pyz"
+    wait_until(lambda: _download(portal_url + reverse("runner_zipapp"), archive_path), READY_TIMEOUT_SECONDS, 0.5)
+    return RunnerProcess(
+        directory,
+        configuration,
+        {"PORTAL_URL": portal_url, "RUNNER_ENROLMENT_TOKEN": token},
+        program=(os.path.realpath(sys.executable), str(archive_path)),  # outside the virtual environment
+    )
 
 
 def _download(url: str, path: Path) -> bool:

@@ -36,6 +36,8 @@ MAX_ERROR_LINE_LENGTH = 300
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
 
+ContainerDetails = dict[str, Any]  # from `docker container inspect`
+
 
 class Role(StrEnum):
     """What a service is to a rollback, which changes only the application."""
@@ -162,7 +164,7 @@ class Project:
     def list_files(self) -> ComposeFiles:
         """Return the files that Compose loads, and the one that takes precedence, which may not exist yet."""
         directory = self.settings.directory
-        if names := self._list_configured_files():
+        if names := self.list_configured_files():
             paths = [directory / name for name in names]
             return ComposeFiles(loaded=paths, override=paths[-1])
 
@@ -179,7 +181,7 @@ class Project:
             return [self.settings.directory / name for name in names.split(",")]
         return list(dict.fromkeys([self.env_path, self.list_files().loaded[0].with_name(".env")]))
 
-    def _list_configured_files(self) -> list[str]:
+    def list_configured_files(self) -> list[str]:
         """Return the file names from the runner's settings or else from COMPOSE_FILE, if either is set."""
         if self.settings.files:
             return list(self.settings.files)
@@ -226,12 +228,8 @@ class Project:
 
         A running container of `docker compose run` is listed under its own name, which starts with a slash.
         """
-        project_filter = f"--filter=label={LABEL_PREFIX}project={config.name}"
-        compose_filter = f"--filter=label={LABEL_PREFIX}oneoff"  # the other labels can be inherited from an image
-        result = self.run_docker("ps", "--all", "--quiet", project_filter, compose_filter)
-        container_ids = self._get_stdout(result, "docker ps").split()
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
-        for details in self._inspect("container", container_ids):
+        for details in self.inspect_containers(config.name):
             labels = details["Config"]["Labels"]
             container = _parse_container(details)
             if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
@@ -240,14 +238,22 @@ class Project:
                 containers[details["Name"]] = [container]
         return containers
 
-    def list_local_images(self) -> dict[str, str]:
-        """Map every name of each local image (its ID, repository:tag and repository@digest) to the image's ID."""
+    def inspect_containers(self, project_name: str) -> list[ContainerDetails]:
+        filters = [f"--filter=label={label}" for label in list_project_labels(project_name)]
+        result = self.run_docker("ps", "--all", "--quiet", *filters)
+        return self._inspect("container", self._get_stdout(result, "docker ps").split())
+
+    def list_image_names(self) -> list[list[str]]:
+        """Return rows that have an image's ID, followed by tags and digests of that image."""
         template = "--format={{.ID}} {{.Repository}}:{{.Tag}} {{.Repository}}@{{.Digest}}"
         # Without --all, Docker 29 hides an image that has only a digest.
         result = self.run_docker("images", "--all", "--no-trunc", "--digests", template)
+        return [line.split() for line in self._get_stdout(result, "docker images").splitlines()]
+
+    def list_local_images(self) -> dict[str, str]:
+        """Map every name of each local image (its ID, repository:tag and repository@digest) to the image's ID."""
         ids_by_name = {}
-        for line in self._get_stdout(result, "docker images").splitlines():
-            names = line.split()
+        for names in self.list_image_names():
             for name in names:
                 if "<none>" not in name:  # Docker's placeholder for a missing repository, tag or digest
                     image_id = names[0]
@@ -316,6 +322,11 @@ class Project:
         if not has_succeeded(result):
             raise JobRejectedError(describe_failure(command, result))
         return str(result.data["stdout"])
+
+
+def list_project_labels(project_name: str) -> list[str]:
+    """Return the labels that select a project's containers. Only `oneoff` cannot be inherited from an image."""
+    return [f"{LABEL_PREFIX}project={project_name}", f"{LABEL_PREFIX}oneoff"]
 
 
 def has_succeeded(result: JobResult) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -18,6 +18,7 @@ from rollback_portal.runner.compose.project import Project, ProjectConfig, Proje
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.status_cache import CachedProject, StatusCache
 from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.protocol import ComposeDeployMode, ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
@@ -44,6 +45,7 @@ class ComposeTarget:
     health_timeout_seconds: float
     timeout_seconds: float
     secrets: tuple[str, ...]
+    status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
 
     def describe(self) -> dict[str, object]:
         """Return the title, the public URL, the directory, the time limit of a rollback and the features."""
@@ -92,9 +94,9 @@ class ComposeTarget:
 
         A hold is the block that a rollback writes to the Compose override file to pin images.
         """
-        project = Project(self.settings, context)
         # SWITCH_LOCK is locked during a rollback. Check it before and after the reads, in case one overlaps them.
         was_rolling_back = is_locked(context.state_directory / SWITCH_LOCK)
+        project = CachedProject(self.settings, context, self.status_cache)
         state = ProjectState.read(project)
         hold = Hold.read(project)
         local_images = project.list_local_images()
@@ -123,6 +125,7 @@ class ComposeTarget:
                 if current and not is_rolling_back:
                     hold_report["pending_release"] = pending.reference if pending else ""
             history.save(current_reference)
+        project.update_cache(state.config.name)
 
         labels = {image_id: image.label for image_id, image in history.get_images_by_id().items()}
         detail = state.describe(labels)

@@ -88,6 +88,8 @@ class Compose(OwnServer):
                 if self.fails_to_start:
                     return build_process_result(exit_code=1)
                 self._start(options[options.index("--") + 1 :])
+            case ["context", *_]:
+                return build_process_result(exit_code=1)
             case ["ps", *_]:
                 return build_process_result("\n".join(self.containers))
             case ["images", *_]:
@@ -145,6 +147,7 @@ class Compose(OwnServer):
     def _inspect_container(self, service: str) -> dict[str, Any]:
         container = self.containers[service]
         return {
+            "Id": service,
             "Image": container.image_id,
             "Created": container.created_at,
             "Config": {"Image": container.image_name, "Labels": {"com.docker.compose.service": service}},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -298,3 +299,34 @@ def test_failed_health_check_reports_what_runs_and_is_never_healthy(project):
         return {process["name"]: bool(process["restarts"]) for process in processes if process["is_crashing"]}
 
     eventually(lambda: list_crashes() == {"worker-1": True, "mailer-1": False}, within=30)
+
+
+def test_quiet_project_is_polled_without_a_process_and_no_change_is_missed(project, cli_path):
+    for version in ("1.0", "2.0", "3.0"):
+        project.import_image(f"shop:{version}", version)
+    project.write_services(web=build_service("shop:${TAG}", env_file=".env"))
+    env_path, container = project.directory / ".env", f"{project.directory.name}-web-1"
+    client = TargetClient(project, set=project.variables | {"PATH": cli_path}, keep_releases=0)
+
+    def fetch_without_processes():
+        with patch.object(client.context, "run", side_effect=AssertionError("a process was started")):
+            return client.fetch_status()
+
+    references = set()
+    for variables in ("TAG=2.0", "TAG=3.0", "TAG=3.0\nMODE=new"):
+        env_path.write_text(variables)
+        client.fetch_status()  # after this, only the containers change
+        project.up()
+        status = client.fetch_status()
+        assert fetch_without_processes() == status
+        references.add(status["current"])
+    assert len(references) == 3
+
+    project.docker("rmi", "shop:1.0")
+    assert [entry["version"] for entry in fetch_without_processes()["releases"] if not entry["available"]] == ["1.0"]
+    project.docker("exec", container, "/busybox", "touch", "/broken")
+    eventually(lambda: fetch_without_processes()["problem"] == "Service web is unhealthy.")
+    project.docker("stop", container)
+    assert "has exited" in fetch_without_processes()["problem"]
+    project.docker("rm", container)
+    assert client.fetch_status()["current"] == ""

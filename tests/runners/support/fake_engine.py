@@ -43,6 +43,8 @@ class FakeEngine:
     containers: dict[str, dict] = field(default_factory=dict)
     clock: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     stderr: str = ""  # of the last Compose command
+    endpoint: str = ""
+    commands: list[str] = field(default_factory=list)  # the runner's Docker subcommands
 
     def push(self, repository: str, version: str, *tags: str) -> str:
         """Publish a version under the tags, and return its digest."""
@@ -81,11 +83,14 @@ class FakeEngine:
 
     def run(self, argv, directory, environment, *, capture=False):
         command, *arguments = argv[1:]
+        self.commands.append(command)
         exit_code, stdout, stderr = 0, "", ""
         if command == "compose" and "config" in arguments:
             exit_code, stdout, stderr = self._read_config(arguments, environment)
         elif command == "compose":
             self.compose(arguments, environment)
+        elif command == "context":
+            stdout = self.endpoint
         elif command == "ps":
             stdout = "\n".join(self.containers)
         elif command == "images":

@@ -1,0 +1,59 @@
+"""Reads containers and images from the Docker Engine's Unix socket, which is far cheaper than starting the CLI."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import socket
+from contextlib import closing
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import urlencode
+
+from rollback_portal.runner.compose.project import ContainerDetails, Project, has_succeeded, list_project_labels
+
+TIMEOUT_SECONDS = 3.0  # leaves the job time to use the CLI instead
+
+
+class EngineApiError(Exception):
+    """A request to the Engine failed."""
+
+
+@dataclass(frozen=True)
+class EngineApi:
+    """A read-only client. Its requests raise EngineApiError."""
+
+    socket_path: str
+
+    @classmethod
+    def discover(cls, project: Project) -> EngineApi | None:
+        """Return a client for the Docker CLI's endpoint, or None if that is not a Unix socket."""
+        result = project.run_docker("context", "inspect", "--format={{.Endpoints.docker.Host}}")
+        endpoint = result.data["stdout"].strip() if has_succeeded(result) else ""
+        return cls(endpoint.removeprefix("unix://")) if endpoint.startswith("unix:///") else None
+
+    def inspect_containers(self, project_name: str) -> list[ContainerDetails]:
+        query = urlencode({"all": 1, "filters": json.dumps({"label": list_project_labels(project_name)})})
+        return [self._get(f"/containers/{entry['Id']}/json") for entry in self._get(f"/containers/json?{query}")]
+
+    def list_image_names(self) -> list[list[str]]:
+        """Return each image's ID, tags and digests, newest image first."""
+        return [
+            [image["Id"], *(image.get("RepoTags") or ()), *(image.get("RepoDigests") or ())]
+            for image in self._get("/images/json?all=1")
+        ]
+
+    def _get(self, path: str) -> Any:
+        try:
+            with closing(http.client.HTTPConnection("docker")) as connection:
+                connection.sock = socket.socket(socket.AF_UNIX)
+                connection.sock.settimeout(TIMEOUT_SECONDS)
+                connection.sock.connect(self.socket_path)
+                connection.request("GET", path)
+                with connection.getresponse() as response:
+                    if response.status != HTTPStatus.OK:
+                        raise EngineApiError(f"HTTP {response.status}")
+                    return json.load(response)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise EngineApiError(str(error)) from error
