@@ -11,11 +11,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from django.conf import settings
-from django.db import OperationalError, connections
+from django.db import connections
 from django.db.backends.utils import CursorWrapper
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
+from apps.approvals.baseline.advancing import record_change
+from apps.approvals.baseline.entries import ALL_ENTRIES
 from apps.approvals.requests.ballot import Ballot
 from apps.incidents.models import Incident
 from apps.people.roles.changes import create_role
@@ -30,7 +32,7 @@ from tests.benchmarks.helpers import wait_until
 # Row counts for one large company.
 PEOPLE, PLAYBOOKS, SERVICES, INCIDENTS, ROLLBACKS, SUBSCRIBERS = 50, 30, 30, 300, 500, 500
 ROLES = 40  # independent of the number of users
-RELEASES, ROUNDS, EVENTS = 100, 200, 160  # per environment, per probe and per incident
+RELEASES, EVENTS = 100, 160  # per environment and per incident
 ROLLBACK_CHILD_TABLES = (
     "rollbacks_step",
     "rollbacks_attempt",
@@ -69,19 +71,20 @@ DO $$ DECLARE head timeline_head; r record; n bigint; h bytea; what text; at tim
 
 
 def fill(slug: str, companies: int) -> None:
-    """Add the data of `companies` large companies. Takes minutes; the demo may keep running."""
+    """Add the data of `companies` large companies. Takes minutes. Stop the demo's worker first."""
     template = finished_rollback(slug)
     organisation, incidents = template.organisation, INCIDENTS * companies
     _create_people(organisation, PEOPLE * companies)
     _create_playbooks(organisation, PLAYBOOKS * companies)
     owner = connections["owner" if "owner" in settings.DATABASES else "default"]
     with owner.cursor() as cursor:
-        _begin_and_lock_tables(cursor)
+        cursor.execute("SET statement_timeout = 0; BEGIN")
         copier = Copier(cursor, str(organisation.pk))
         copier.set_triggers("DISABLE")
         _copy_services(copier, template, SERVICES * companies)
         _copy_releases(copier, template)
         _link_releases(copier)
+        _insert_probe_rounds(copier)
         _copy_incidents(copier, template, incidents)
         _insert_incident_texts(copier, template)
         _insert_subscribers(copier, SUBSCRIBERS * companies)
@@ -91,19 +94,23 @@ def fill(slug: str, companies: int) -> None:
         copier.set_triggers("ENABLE")
         cursor.execute("COMMIT")
         cursor.execute("VACUUM ANALYZE")
+        with connections["default"].cursor() as application_cursor:
+            application_cursor.execute("SET statement_timeout = 0")
+        record_change(organisation.pk, SYSTEM, ALL_ENTRIES)  # or the copied environments would await review
+        cursor.execute("VACUUM ANALYZE approvals_baselineentry")
 
 
-def _begin_and_lock_tables(cursor: CursorWrapper) -> None:
-    """Begin a transaction and lock all tables, retrying on a deadlock with the demo's worker."""
-    cursor.execute("SET statement_timeout = 0")
-    for is_last_attempt in (False, False, False, True):
-        try:
-            cursor.execute(f"BEGIN; LOCK TABLE {', '.join(TABLES)}")
-            return
-        except OperationalError:
-            cursor.execute("ROLLBACK")
-            if is_last_attempt:
-                raise
+def propose_rollback(organisation: Organisation) -> Rollback:
+    """Propose a rollback for the demo's open incident, as its commander."""
+    incidents = Incident.objects.active().filter(organisation=organisation, service__slug="portal")
+    incident = incidents.select_related("environment__live").earliest("number")
+    commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
+    revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
+    assert revision is not None
+    target = proposals.select_target(incident, revision, None)
+    return proposals.propose(
+        *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
+    )
 
 
 def finished_rollback(slug: str) -> Rollback:
@@ -112,22 +119,14 @@ def finished_rollback(slug: str) -> Rollback:
     rows = Rollback.objects.filter(organisation=organisation, kind="rollback", service__slug="portal")
     if rows.exists():
         return rows.filter(state="succeeded").order_by("number")[0]
-    incidents = Incident.objects.active().filter(organisation=organisation, service__slug="portal")
-    incident = incidents.select_related("environment__live").earliest("number")
-    commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
-    revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
-    assert revision is not None
-    target = proposals.select_target(incident, revision, None)
-    rollback = proposals.propose(
-        *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
-    )
+    rollback = propose_rollback(organisation)
     approval_request = rollback.approval_request
     ballot = Ballot(
         "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
     )
     for slot in rollback.approval_request.slots.all():
-        voter = Person.objects.filter(organisation=organisation, roles__slug__in=slot.roles).exclude(pk=commander.pk)[0]
-        lifecycle.vote_on_run(rollback, ballot, by=voter)
+        approvers = Person.objects.filter(organisation=organisation, roles__slug__in=slot.roles)
+        lifecycle.vote_on_run(rollback, ballot, by=approvers.exclude(pk=rollback.requester_id)[0])
     wait_until(lambda: rows.get().state in ("succeeded", "failed"), 600, interval=1)
     return rows.get(state="succeeded")
 
@@ -264,13 +263,37 @@ def _copy_releases(copier: Copier, template: Rollback) -> None:
     copier.cursor.execute(
         f"""UPDATE places SET newest = {latest_release_sql.format(0)}, before = {latest_release_sql.format(1)};
             UPDATE deployments_environment e SET live_id = newest, live_since = now() - place * interval '7 minutes'
-            FROM places WHERE environment = e.id AND live_id IS NULL;
-            INSERT INTO checks_proberound
-              (id, organisation_id, environment_id, at, requests, failures, slowest_ms, version, detail)
-            SELECT gen_random_uuid(), '{copier.organisation}', environment, now() - i * interval '1 minute',
-              1, 0, 90, '', ''
-            FROM places, generate_series(1, {ROUNDS}) i WHERE environment <> '{template.environment_id}'"""
+            FROM places WHERE environment = e.id AND live_id IS NULL"""
     )
+
+
+def _insert_probe_rounds(copier: Copier) -> None:
+    """Extend each environment's probe rounds back to eight days ago, in the order in which a worker stores them.
+
+    The demo's environments get a round every ten seconds, the default. That would be 42 million rows for 600 copies, so
+    those get it for the last half hour, and one every ten minutes before. Every tenth environment has some failures.
+    """
+    copier.cursor.execute(
+        f"""WITH probed AS MATERIALIZED (
+              SELECT place, environment, e.live_since, s.slug LIKE 'service-%' AS is_copy,
+                (SELECT coalesce(min(at), now()) FROM checks_proberound WHERE environment_id = e.id) AS first_at
+              FROM places JOIN deployments_environment e ON e.id = environment
+              JOIN deployments_service s ON s.id = service WHERE e.public_url <> ''
+            ), ages AS (SELECT generate_series(10, 8 * 86400, 10) AS seconds), rounds AS (
+              SELECT * FROM probed, ages WHERE NOT is_copy
+              UNION ALL SELECT * FROM probed, ages WHERE is_copy AND (seconds <= 1800 OR seconds % 600 = 0)
+            )
+            INSERT INTO checks_proberound
+              (id, organisation_id, environment_id, at, live_since, requests, failures, slowest_ms, version, detail,
+               paths)
+            SELECT uuidv7(), '{copier.organisation}', environment, at, CASE WHEN at >= live_since THEN live_since END,
+              1, failures, 90, '', '', jsonb_build_object('/', jsonb_build_object(
+                'requests', 1, 'failures', failures, 'latency_ms', 90, 'page', ''))
+            FROM rounds, LATERAL (SELECT first_at - seconds * interval '1 second' AS at,
+              (place % 10 = 0 AND seconds % 290 = 0)::int AS failures) round
+            ORDER BY at"""
+    )
+    print(f"{copier.cursor.rowcount:8} checks_proberound", flush=True)
 
 
 def _link_releases(copier: Copier) -> None:

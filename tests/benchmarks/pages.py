@@ -67,7 +67,7 @@ def create_instances(folder: Path, names: Sequence[str]) -> None:
             subprocess.run(["cp", "-aLT", folder / "demo", folder / name], check=True)
             with run_instance(folder / name) as copy:
                 copy.run_portal("unfreeze", "--all", "--reason", "A copy for a benchmark", *UNFREEZING)
-                _run_in_instance(copy, f"filled.fill({TEAM!r}, {COMPANIES[name]})")
+            _run_in_instance(copy, f"filled.fill({TEAM!r}, {COMPANIES[name]})")
         marker.touch()
 
 
