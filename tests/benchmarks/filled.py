@@ -108,9 +108,7 @@ def propose_rollback(organisation: Organisation) -> Rollback:
     revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
     assert revision is not None
     target = proposals.select_target(incident, revision, None)
-    return proposals.propose(
-        *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
-    )
+    return proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
 
 
 def finished_rollback(slug: str) -> Rollback:

@@ -17,6 +17,8 @@ from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
 from apps.people.access.tokens import create_token, revoke_token
 from apps.portal.api.root import api
+from tests.benchmarks.pages import Measurement
+from tests.db_scans import count_scanned_rows, list_full_scans
 from tests.openapi import omit_deprecated
 from tests.security.actors import capture_queries
 
@@ -31,7 +33,7 @@ API = "/api/"
 
 
 def serve_measurements(slug: str, *, crawl: bool = True) -> None:
-    """Print the available URLs, then print seconds, queries and bytes for each URL on stdin.
+    """Print the available URLs, then print a `Measurement` for each URL on stdin.
 
     Without `crawl`, the only URL listed is the page of the first incident.
     """
@@ -83,12 +85,11 @@ def list_api_urls(api_client: Client, incident: Incident) -> list[str]:
     return [url for url, response in responses.items() if response.status_code == 200 and not response.streaming]
 
 
-def measure_request(client: Client, url: str) -> tuple[float, int, int]:
-    """Return wall-clock seconds, query count and response size for one request."""
+def measure_request(client: Client, url: str) -> Measurement:
     queries: list[str] = []
-    with connection.execute_wrapper(capture_queries(queries)):
+    with count_scanned_rows() as scanned_rows, connection.execute_wrapper(capture_queries(queries)):
         started_at = time.perf_counter()
         response = client.get(url)
         seconds = time.perf_counter() - started_at
     assert response.status_code == 200, f"{url} returned {response.status_code}"
-    return seconds, len(queries), len(response.content)
+    return Measurement(seconds, len(queries), len(response.content), scanned_rows, list_full_scans(scanned_rows))

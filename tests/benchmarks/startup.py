@@ -20,7 +20,14 @@ from tests.benchmarks.baseline import empty_project, read_children_cpu_seconds
 from tests.stories.demo import Instance, running_instance
 
 START_ROUNDS, COMMAND_ROUNDS, PAGE_ROUNDS, REQUESTS_PER_ROUND = 3, 5, 3, 7
-TARGET_UNITS = {"First `bin/up`": 20, "`token create`": 3.2, "Overview page": 0.27, "Incident page": 0.23}  # elapsed
+APPROVAL_PAGE = "Incident page with a pending approval"
+TARGET_UNITS = {  # elapsed
+    "First `bin/up`": 20,
+    "`token create`": 3.2,
+    "Overview page": 0.27,
+    "Incident page": 0.23,
+    APPROVAL_PAGE: 0.3,
+}
 USER = "incident-commander@motion-mavericks.example"
 COMMANDS = {
     "`token create`": ("token", "create", "--user", USER, "--name", "Benchmark"),
@@ -41,6 +48,17 @@ person, client = Person.objects.get(email={USER!r}), Client()
 client.force_login(person.user)
 incident = Incident.objects.filter(organisation=person.organisation).active().earliest("number")
 print(settings.SESSION_COOKIE_NAME, client.session.session_key, reverse("incidents:incident", args=[incident.pk]))
+"""
+PROPOSAL_SCRIPT = f"""
+from django.conf import settings
+from django.test import Client
+from apps.accounts.models import Person
+from apps.approvals.voters.voters import get_eligible_assignments
+from tests.benchmarks.filled import propose_rollback
+rollback, client = propose_rollback(Person.objects.get(email={USER!r}).organisation), Client()
+approval_request = rollback.approval_request
+client.force_login(get_eligible_assignments(approval_request, approval_request.slots.all()[0].roles)[0].person.user)
+print(settings.SESSION_COOKIE_NAME, client.session.session_key, rollback.incident.get_absolute_url())
 """
 
 
@@ -118,7 +136,19 @@ def measure_demo(run_check: Callable[[], float]) -> Iterator[str]:
             yield measure_row(name, measure, COMMAND_ROUNDS, run_check)
 
 
-BENCHMARKS = {"first-start": measure_first_start, "demo": measure_demo}
+def measure_approval(run_check: Callable[[], float]) -> Iterator[str]:
+    """Yield the row of the incident page as an approver sees it, with the approval form."""
+    with running_instance(partial(Instance, "demo")) as demo:
+        cookie_name, session_key, url = demo.run_portal("shell", "-v", "0", "-c", PROPOSAL_SCRIPT).split()
+        with httpx.Client(base_url=demo.url, cookies={cookie_name: session_key}, timeout=60, trust_env=False) as client:
+            if "data-approve>" not in client.get(url).text:
+                raise RuntimeError("The incident page has no approval form.")
+            measure = partial(time_page, client, url, demo.pid("web"))
+            measure()  # compiles the templates and opens the connections
+            yield measure_row(APPROVAL_PAGE, measure, PAGE_ROUNDS, run_check)
+
+
+BENCHMARKS = {"first-start": measure_first_start, "demo": measure_demo, "approval": measure_approval}
 
 
 def main() -> None:
