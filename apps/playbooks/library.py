@@ -11,7 +11,7 @@ from uuid import UUID
 
 from django.contrib.postgres.aggregates import ArrayAgg
 from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import OuterRef, Q, QuerySet, TextField
+from django.db.models import Exists, OuterRef, Q, QuerySet, TextField
 from django.db.models.expressions import RawSQL
 from django.db.models.functions import Cast, Coalesce
 
@@ -359,24 +359,26 @@ def _list_printed_connections(definition: Definition, viewer: Principal) -> list
         Environment.objects.filter(organisation_id=viewer.organisation_id, archived_at=None),
         get_internal_visibility(viewer),
     )
-    visible_assignments = (
-        EnvironmentConnection.objects.filter(environment__in=environments.values("pk"))
-        .select_related("connection__runner", "environment__service")
+    connected = environments.filter(Exists(EnvironmentConnection.objects.filter(environment=OuterRef("pk"))))
+    applicable = {
+        environment.pk: environment
+        for environment in connected.select_related("service").only("name", "kind", "public_url", "service")
+        if definition.applies_to.includes_service(environment.service.known_slugs)
+        and can_run_in(definition, environment.kind)
+    }
+    production_ids = [pk for pk, environment in applicable.items() if environment.is_production]
+    roles = {step.role for step in definition.steps if isinstance(step, ActionStep)}
+    assignments = (
+        EnvironmentConnection.objects.filter(environment__in=production_ids or list(applicable), role__in=roles)
+        .prefetch_related("connection__runner")
         .order_by("environment__service__name", "environment__name", "role")
     )
-    assignments = [
-        assignment
-        for assignment in visible_assignments
-        if definition.applies_to.includes_service(assignment.environment.service.known_slugs)
-        and can_run_in(definition, assignment.environment.kind)
-    ]
-    in_production = [assignment for assignment in assignments if assignment.environment.is_production]
 
     shows_settings = bool(provider_permissions.may_see(viewer))
     printed = []
-    for assignment in in_production or assignments:
-        connection = assignment.connection
-        label = f"{assignment.environment.service.slug} ({assignment.environment.name})"
+    for assignment in assignments:
+        connection, environment = assignment.connection, applicable[assignment.environment_id]
+        label = f"{environment.service.slug} ({environment.name})"
         settings = _get_printed_settings(connection) if shows_settings else None
         printed.append(
             PrintedConnection(
@@ -384,7 +386,7 @@ def _list_printed_connections(definition: Definition, viewer: Principal) -> list
                 role=assignment.role,
                 provider=connection.provider,
                 settings=settings,
-                url=assignment.environment.public_url,
+                url=environment.public_url,
             )
         )
     return printed

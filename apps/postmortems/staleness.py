@@ -59,16 +59,19 @@ def is_out_of_date(postmortem: Postmortem) -> bool:
 def find_out_of_date(incidents: Iterable[Incident]) -> set[UUID]:
     """Return the IDs of the incidents whose post-mortem is out of date.
 
-    One query finds those with relevant events since they were last saved or reviewed. Only these get the full check.
+    Two queries find those with relevant events since they were last saved or reviewed. Only these get the full check.
     """
+    incident_ids = [incident.pk for incident in incidents]
+    duplicate_ids = Incident.objects.filter(merged_into__in=incident_ids).values_list("pk", flat=True)
     baselines = Event.objects.filter(incident=OuterRef("incident"), kind__in=BASELINE_KINDS).order_by("-seq")
     later_events = Event.objects.filter(
         build_incident_filter(OuterRef("incident")),
+        incident__in=[*incident_ids, *duplicate_ids],  # redundant, but Postgres otherwise scans the whole audit log
         kind__in=[*FACT_EVENT_KINDS, *EDIT_DESCRIPTIONS],
         seq__gt=OuterRef("baseline_seq"),
     )
     candidates = (
-        Postmortem.objects.filter(incident__in=list(incidents))
+        Postmortem.objects.filter(incident__in=incident_ids)
         .alias(baseline_seq=Subquery(baselines.values("seq")[:1]))
         .filter(Exists(later_events))
         .select_related("incident")

@@ -17,6 +17,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.approvals.rule_lifecycle import create_rule
+from apps.approvals.views import describe_effect_on
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import lifecycle as services
 from apps.portal.monitoring import doctor
@@ -48,6 +49,18 @@ def add_staging(admin, hosting=None):
     return services.create_environment(
         service, by=admin, name="staging", kind="staging", connections={"hosting": hosting}
     )
+
+
+def test_editors_are_told_only_about_their_own_subjects_changes(admin, approver):
+    create_rule(admin.organisation, by=SYSTEM, rule_input=WAIVER)
+    reviewed_hosting, hosting = ConnectionFactory.create_batch(2, organisation=admin.organisation)
+    reviewed_staging = add_staging(admin, reviewed_hosting)
+    approve_configuration()
+    staging = add_staging(admin, hosting)
+
+    assert "Staging waiver" in describe_effect_on(admin, staging.pk)
+    assert "Staging waiver" in describe_effect_on(admin, hosting.pk)
+    assert describe_effect_on(admin, reviewed_staging.pk) == describe_effect_on(admin, reviewed_hosting.pk) == ""
 
 
 def test_page_names_the_suspended_waiver_and_a_review_is_no_weakening(admin, approver):

@@ -9,7 +9,7 @@ from apps.accounts.baseline_entries import HOLDER_KINDS, EntryKind, Selector, se
 from apps.accounts.grants import get_role_permissions
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import APPROVAL_PERMISSIONS, APPROVE, APPROVE_RESTORES
-from apps.approvals.baseline.entries import Entry, build_rule, load_changes, load_entries
+from apps.approvals.baseline.entries import ALL_ENTRIES, Entry, build_rule, load_changes, load_entries
 from apps.approvals.models import ApprovalState, BaselineAuthority, BaselineEntry, ControlChange, Rule
 from apps.approvals.rules.descriptions import requires_approval
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, is_production, matches_scope
@@ -17,9 +17,9 @@ from apps.approvals.rules.scopes import list_environments
 from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS, START_KIND
 
 
-def list_unreviewed_changes(organisation_id: UUID) -> list[Entry]:
+def list_unreviewed_changes(organisation_id: UUID, selectors: Iterable[Selector] = ALL_ENTRIES) -> list[Entry]:
     """Return the changes that await review. Those that only take something away are already in effect."""
-    changes = load_changes(organisation_id)
+    changes = load_changes(organisation_id, selectors)
     permissions_by_role = _load_role_permissions(organisation_id, changes)
     waivers = _list_start_waivers(organisation_id)
 

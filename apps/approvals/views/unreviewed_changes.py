@@ -11,13 +11,14 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.authentication import require_recent_sign_in
-from apps.accounts.baseline_entries import EntryKind
+from apps.accounts.baseline_entries import EntryKind, Selector, select_environment
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_permissions, may
 from apps.approvals.baseline import review
 from apps.approvals.baseline.unreviewed import describe_outcomes, list_unreviewed_changes
 from apps.approvals.rules.removed_approvers import works_alone
+from apps.approvals.rules.scopes import EnvironmentModel
 from apps.core.exceptions import ApplicationError
 from apps.web.requests import Request
 
@@ -46,9 +47,12 @@ def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
     if SEE_INTERNAL not in get_permissions(viewer):
         return ""
     organisation_id = viewer.organisation_id
+    selectors = [*select_environment(subject_id), Selector(EntryKind.PLAYBOOK, subject_id)]
+    if EnvironmentModel.objects.filter(organisation_id=organisation_id, connections__connection=subject_id).exists():
+        selectors = [Selector(EntryKind.CONNECTION)]  # a connection has an entry under each environment that uses it
     changes = [
         change
-        for change in list_unreviewed_changes(organisation_id)
+        for change in list_unreviewed_changes(organisation_id, selectors)
         if change.subject_id == subject_id
         or (change.kind == EntryKind.CONNECTION and change.live["id"] == str(subject_id))
     ]

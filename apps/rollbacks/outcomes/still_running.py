@@ -37,9 +37,12 @@ def _match_running_reverted_code(runs: Iterable[Rollback]) -> Q:
 
     For example, if production went from v3 back to the target v2, this matches a staging environment that runs v3.
     """
-    targets = [run.target_id for run in runs if get_planned_effects(run).release]
+    switches = [run for run in runs if get_planned_effects(run).release]
+    targets = [run.target_id for run in switches]
     reverted = Deployment.objects.filter(rolled_back_to__in=targets).exclude(rolled_back_by="")
     commits = reverted.exclude(release__commit="").values("release__commit")
     # Each environment may have its own build of a commit, so match by commit as well as by release.
     runs_same_commit = Q(service__in=reverted.values("service"), live__release__commit__in=commits)
-    return Q(live__release__in=reverted.values("release")) | runs_same_commit
+    runs_same_code = Q(live__release__in=reverted.values("release")) | runs_same_commit
+    # Listing the services keeps Postgres from looking up the rollback origin of every environment first.
+    return Q(service__in={run.service_id for run in switches}) & runs_same_code
