@@ -2,12 +2,18 @@
 
 import gc
 import os
+from typing import Any
 
 import django
 from django.conf import settings
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.signals import connection_created
+from django.dispatch import receiver
 
 from rollback_portal.environment import require_strong_secret_key
 from rollback_portal.instance import start_gate, thread_watchdog
+
+MAX_PREPARED_STATEMENTS = 200  # per connection
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 require_strong_secret_key(settings.SECRET_KEY, allow_weak=settings.DEBUG or settings.MODE == "demo")
@@ -16,6 +22,13 @@ require_strong_secret_key(settings.SECRET_KEY, allow_weak=settings.DEBUG or sett
 pool_options = settings.DATABASES["default"]["OPTIONS"]["pool"]
 if isinstance(pool_options, dict):  # DATABASE_URL may have replaced the options with `?pool=false`
     pool_options["min_size"] = 2
+
+
+@receiver(connection_created)
+def _set_prepared_max(connection: BaseDatabaseWrapper, **kwargs: Any) -> None:
+    """With psycopg's default of 100, the main pages evict each other's statements, which are then planned again."""
+    connection.connection.prepared_max = MAX_PREPARED_STATEMENTS
+
 
 django.setup(set_prefix=False)
 

@@ -123,14 +123,13 @@ def list_eligible_slots(
     voter: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
 ) -> list[SlotAssignment]:
     """Return the outstanding votes (slots) that the voter could cast: in their own roles first, then as a backup."""
-    # The final vote has extra rules, such as that at least one approver must be independent of the request.
-    final_vote_denial = get_last_slot_denial_reason(voter.person, approval_request)
-    if final_vote_denial:
-        return []
     assignments = []
     for slot in list_open_slots(approval_request):
         if assignment := voter.match_slot(approval_request, slot, now, role):
             assignments.append(assignment)
+    # The final vote has extra rules, such as that at least one approver must be independent of the request.
+    if assignments and get_last_slot_denial_reason(voter.person, approval_request):
+        return []
     return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
 

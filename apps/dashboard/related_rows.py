@@ -22,6 +22,7 @@ class RelatedRows:
     """Which kinds of rows exist. This ignores the viewer's visibility, so use it only to skip queries."""
 
     has_runs: bool
+    has_approved_runs: bool
     has_notes: bool
     has_open_pages: bool
     has_pending_acknowledgements: bool
@@ -49,6 +50,7 @@ def _build_flags() -> JSONObject:
     live_release_was_rolled_back_elsewhere = Q(rollback_origin__isnull=False)
     return JSONObject(
         has_runs=Exists(Rollback.objects.filter(incident_filter)),
+        has_approved_runs=Exists(Rollback.objects.filter(incident_filter, approved_at__isnull=False)),
         has_notes=Exists(Note.objects.filter(incident_filter)),
         has_open_pages=Exists(open_pages),
         has_pending_acknowledgements=Exists(pending_acknowledgements),

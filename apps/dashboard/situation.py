@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
 
-from django.db.models import Count, Max, Q
+from django.db.models import Count, Max, Q, prefetch_related_objects
 
 from apps.accounts.models import Person
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
@@ -81,7 +81,7 @@ class Situation:
     @cached_property
     def chart(self) -> ChartData:
         suspect = self.suspect.deployment if self.suspect else None
-        return build_chart(self.incident, suspect, has_runs=self.related_rows.has_runs)
+        return build_chart(self.incident, suspect, has_runs=self.related_rows.has_approved_runs)
 
     @cached_property
     def runs(self) -> list[Rollback]:
@@ -90,7 +90,9 @@ class Situation:
             return []
         runs = get_runs_with_duplicates(self.incident)
         runs = runs.select_related("approval_request", "target", "environment__service", "group__joint_approval")
-        return list(runs.prefetch_related("stages").order_by("-proposed_at"))
+        newest_first = list(runs.order_by("-proposed_at"))
+        prefetch_related_objects([run for run in newest_first if run.approved_at or run.finished_at], "stages")
+        return newest_first
 
     @property
     def rollbacks(self) -> list[RollbackGroup | Rollback]:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache
 from ipaddress import ip_address
 
 from django.conf import settings
 from django.contrib.auth.hashers import check_password
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, QuerySet
 from django.http import HttpRequest
 from django.http.request import split_domain_port
 
@@ -55,17 +55,23 @@ def list_shared_people(team_slug: str) -> dict[str, Person]:
     """
     if not is_running_demo():
         return {}
-    other_memberships = Person.objects.filter(user=OuterRef("user"), active=True).exclude(pk=OuterRef("pk"))
-    candidates = people.get_original_people().filter(
-        ~Exists(other_memberships), organisation__slug=team_slug, user__authenticator=None, user__socialaccount=None
-    )
     password = read_password()
     with unrestricted():
         return {
             person.email.partition("@")[0]: person
-            for person in candidates.select_related("user", "organisation").order_by("created_at")
+            for person in _select_candidates().filter(organisation__slug=team_slug)
             if person.user and _matches_hash(password, person.user.password)
         }
+
+
+@cache
+def _select_candidates() -> QuerySet[Person]:
+    """Build the query once, because every page runs it. Filter the result, so that its rows are never cached."""
+    other_memberships = Person.objects.filter(user=OuterRef("user"), active=True).exclude(pk=OuterRef("pk"))
+    candidates = people.get_original_people().filter(
+        ~Exists(other_memberships), user__authenticator=None, user__socialaccount=None
+    )
+    return candidates.select_related("user", "organisation").order_by("created_at")
 
 
 @lru_cache(maxsize=128)

@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from django.db.models import QuerySet
+from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.voters.voters import get_eligible_assignments, list_open_slots
+from apps.approvals.voters.voters import get_eligible_assignments
 from apps.demo import access
 from apps.demo.scenarios import SCENARIOS
 from apps.rollbacks.models import Rollback
@@ -59,11 +60,13 @@ def build_actions(person: Person, team: dict[str, Person], path: str) -> PageAct
     """Find a missing approver other than `person` on the page at `path`, and a hotfix that needs a commit."""
     if not may(person, SEE_INTERNAL):
         return PageActions(path)
-    run = next((run for run in get_runs_awaiting_commit(person) if run.get_absolute_url() == path), None)
+    runs = get_runs_awaiting_commit(person) if path.startswith(reverse("rollbacks:list")) else ()
+    run = next((run for run in runs if run.get_absolute_url() == path), None)
     open_requests = ApprovalRequest.objects.filter(organisation=person.organisation, state=ApprovalState.OPEN)
-    for approval_request in open_requests.select_related("incident"):
-        incident = approval_request.incident
-        if path not in (approval_request.url, incident.get_absolute_url() if incident else None):
+    for approval_request in open_requests:
+        incident_id = approval_request.incident_id
+        incident_url = reverse("incidents:incident", args=[incident_id]) if incident_id else None
+        if path not in (approval_request.url, incident_url):
             continue
         approver_ids = _list_missing_approver_ids(approval_request)
         roles = [role for role, teammate in team.items() if teammate.pk in approver_ids]
@@ -73,9 +76,14 @@ def build_actions(person: Person, team: dict[str, Person], path: str) -> PageAct
 
 
 def _list_missing_approver_ids(approval_request: ApprovalRequest) -> set[UUID]:
-    holdings = (get_eligible_assignments(approval_request, slot.roles) for slot in list_open_slots(approval_request))
-    eligible_ids = {assignment.person_id for assignments in holdings for assignment in assignments}
-    return eligible_ids - {vote.person_id for vote in approval_request.votes.all()}
+    voters_by_slot = dict(approval_request.votes.values_list("slot", "person"))
+    slot_roles = list(approval_request.slots.exclude(pk__in=voters_by_slot).values_list("roles", flat=True))
+    if not slot_roles:
+        return set()
+    # A slot without roles accepts any role.
+    roles = [role for accepted_roles in slot_roles for role in accepted_roles] if all(slot_roles) else []
+    eligible_ids = get_eligible_assignments(approval_request, roles).values_list("person", flat=True)
+    return set(eligible_ids).difference(voters_by_slot.values())
 
 
 def get_runs_awaiting_commit(person: Person) -> QuerySet[Rollback]:

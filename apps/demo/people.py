@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from django.db import connections, transaction
-from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField, Value
+from django.db.models.functions import Concat
 from django.utils import timezone
 
 from apps.accounts import grants
@@ -27,11 +28,9 @@ def get_seeded_people() -> QuerySet[Person]:
 
     Both email and name must match, because a user may have tried the CLI with one of the demo's addresses.
     """
-    demo_filter = Q()
-    for team in TEAMS:
-        for role, name in team.people.items():
-            demo_filter |= Q(email=f"{role}@{team.slug}.example", name=name)
-    return Person.objects.filter(demo_filter, active=True, user__is_active=True)
+    identities = [f"{role}@{team.slug}.example\n{name}" for team in TEAMS for role, name in team.people.items()]
+    people = Person.objects.alias(identity=Concat("email", Value("\n"), "name", output_field=TextField()))
+    return people.filter(identity__in=identities, active=True, user__is_active=True)
 
 
 def get_original_people() -> QuerySet[Person]:

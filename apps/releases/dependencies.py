@@ -55,10 +55,12 @@ def check_databases(environment: Environment) -> bool:
     return _database_monitor.get().check_now(environment)
 
 
-def list_failures(environment: Environment, since: datetime, now: datetime) -> list[DependencyFailure]:
-    """Return the outages that continue or that ended after `since`, oldest first."""
+def list_failures(
+    environment: Environment, since: datetime, now: datetime, *, has_databases: bool = True
+) -> list[DependencyFailure]:
+    """Return the outages that continue or ended after `since`, oldest first. `has_databases=False` saves a query."""
     failures = [
-        *_database_monitor.get().list_outages(environment),
+        *(_database_monitor.get().list_outages(environment) if has_databases else ()),
         *_list_store_failures(environment, now),
         *_list_service_failures(environment, since, now),
     ]

@@ -6,6 +6,12 @@ from apps.approvals.views.approval_requests import (
     may_view_request,
 )
 from apps.approvals.views.forms import ReminderForm, VoteForm, read_submitted_vote
-from apps.approvals.views.request_card import CARD_PREFETCHES, MAX_LISTED_ROLES, build_card, build_preview_card
+from apps.approvals.views.request_card import (
+    CARD_PREFETCHES,
+    MAX_LISTED_ROLES,
+    build_card,
+    build_preview_card,
+    build_vote_summary,
+)
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.approvals.views.unreviewed_changes import describe_effect_on

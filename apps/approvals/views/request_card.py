@@ -38,6 +38,21 @@ class RoleHolder(NamedTuple):
     name: str
 
 
+def build_vote_summary(approval_request: ApprovalRequest) -> dict[str, Any]:
+    """Return the part of `build_card` that the approval panel shows. It reads only the slots and the votes."""
+    voted_request = approval_request.vote_source
+    slot_count = len(voted_request.slots.all())
+    approver_names = [vote.person.name for vote in voted_request.votes.all() if vote.decision == "approve"]
+    awaits_votes = approval_request.state == ApprovalState.OPEN and slot_count > 0
+    return {
+        "approval_request": approval_request,
+        "approval_count": len(approver_names),
+        "approver_names": join_names(approver_names, "and") if approver_names else "",
+        "needed": slot_count,
+        "pending_requests": [approval_request] if awaits_votes else [],  # `get_unreachable_warnings` takes a list
+    }
+
+
 def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     """Return the template context that shows who has approved a request, who still must, and under which rule.
 
@@ -47,18 +62,13 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
     votes_by_slot = {vote.slot_id: vote for vote in voted_request.votes.all()}
     slots = list(voted_request.slots.all())  # one per required vote
     names_by_role = get_role_names(approval_request.organisation_id)
-    approvals = [vote for vote in votes_by_slot.values() if vote.decision == "approve"]
-    awaits_votes = approval_request.state == ApprovalState.OPEN and bool(slots)
     state_badge = STATE_BADGES.get(approval_request.state, approval_request.state)
     rule_explanation = approval_request.rule.get("because", "")
 
     return {
-        "approval_request": approval_request,
+        **build_vote_summary(approval_request),
         "names": names_by_role,
         "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
-        "approval_count": len(approvals),
-        "approver_names": join_names([vote.person.name for vote in approvals], "and") if approvals else "",
-        "needed": len(slots),
         "requester": approval_request.requester,
         "mark": state_badge,
         "has_substitutes": any(slot.substitutes for slot in slots),
@@ -68,7 +78,6 @@ def build_card(approval_request: ApprovalRequest) -> dict[str, Any]:
         "acknowledgements": list_acknowledgements(approval_request, names_by_role),
         "break_glass": approval_request.break_glass,
         "pre_approval": approval_request.pre_approval,
-        "pending_requests": [approval_request] if awaits_votes else [],  # `get_unreachable_warnings` takes a list
     }
 
 

@@ -82,7 +82,7 @@ class Voter:
 
         # The voter holds none of the accepted roles, but may stand in for one once the waiting period has passed.
         accepts_substitutes = slot.substitutes_from is not None and now >= slot.substitutes_from
-        if self.is_substitute_for(slot) and accepts_substitutes:
+        if accepts_substitutes and self.is_substitute_for(slot):
             for slug in accepted_roles:
                 if slug in self.substitute_roles:
                     return SlotAssignment(slot, slug, is_substitute=True)

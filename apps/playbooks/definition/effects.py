@@ -179,8 +179,7 @@ def _classify(step: StepTraits) -> Operation | None:
 
 def predict_step_operations(definition: Definition, *, assume_switch: bool = False) -> list[Operation | None]:
     """Return what each of the playbook's steps can do with any installed provider, whatever its conditions."""
-    steps = [_get_traits(step, definition) for step in definition.steps]
-    return classify_steps(steps, assume_switch=assume_switch and not definition.keeps_release)
+    return classify_steps(_list_traits(definition), assume_switch=assume_switch and not definition.keeps_release)
 
 
 def predict_operations(definition: Definition, *, assume_switch: bool = False) -> set[Operation]:
@@ -197,7 +196,7 @@ def may_revert_code(definition: Definition) -> bool:
     """Return whether a step might bring back older code, to which the risks of reverting a release then apply."""
     if definition.kind != "rollback":
         return False
-    steps = [_get_traits(step, definition) for step in definition.steps]
+    steps = _list_traits(definition)
     operations = classify_steps(steps)
     kinds = {operation.kind for operation in operations if operation}
     if (
@@ -221,6 +220,17 @@ def refers_to_target(definition: Definition) -> bool:
     """Return whether a condition, or a step other than a message, depends on the selected target."""
     facts = {condition.qualified_fact for step in definition.steps for condition in step.only_if}
     return bool(facts & _RANGE_FACTS) or any(map(_names_target, definition.steps))
+
+
+def _list_traits(definition: Definition) -> Sequence[StepTraits]:
+    """Return the traits of each step. They are cached on the immutable definition, for the installed providers."""
+    catalogue = get_installed_catalogue()
+    traits: Sequence[StepTraits]
+    cached_catalogue, traits = definition.__dict__.get("_traits_cache", (None, ()))
+    if cached_catalogue is not catalogue:
+        traits = tuple(_get_traits(step, definition) for step in definition.steps)
+        definition.__dict__["_traits_cache"] = catalogue, traits
+    return traits
 
 
 def _get_traits(step: Step, definition: Definition) -> StepTraits:

@@ -14,6 +14,8 @@ from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 
 REPROPOSAL_ADVICE = "Create a new proposal with another target, or with a reason for using this one."
 CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
+# A verdict takes precedence over every other status of a deployment, except that it is unconfirmed.
+POSSIBLE_VERDICT_STATUSES = frozenset({TargetStatus.ROLLED_BACK, TargetStatus.KNOWN_BAD, TargetStatus.UNCONFIRMED})
 
 
 def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
@@ -22,10 +24,15 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     The messages name no release or environment.
     """
     runs = [run for run in runs if run.target_id != run.previous_id]  # only runs that switch to another deployment
-    verdicts_by_release = get_release_verdicts(run.target.release_id for run in runs)
+    targets = Deployment.objects.filter(pk__in=[run.target_id for run in runs]).only("verification_coverage")
+    statuses = {target.pk: get_eligibility(target).status for target in annotate_eligibility(targets)}
+    verdicts_by_release = get_release_verdicts(
+        run.target.release_id for run in runs if statuses[run.target_id] in POSSIBLE_VERDICT_STATUSES
+    )
     descriptions = {
         run.pk: f"The target release of {run.reference} was named as the cause of an incident after planning."
-        for run in _filter_new_causes(runs)
+        for run in runs
+        if run.kind == "rollback" and statuses[run.target_id] == TargetStatus.INCIDENT_CAUSE and _is_cause_new(run)
     }
 
     # A verdict (the release is known bad or was rolled back) replaces the message about an incident.
@@ -44,14 +51,6 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
 def describe_new_verdict(run: Rollback) -> str:
     """Like `describe_new_verdicts`, for one run. Return "" if its target has no new verdict."""
     return describe_new_verdicts([run]).get(run.pk, "")
-
-
-def _filter_new_causes(runs: Sequence[Rollback]) -> list[Rollback]:
-    """Return the rollbacks whose target was named as an incident's cause after their plan was created."""
-    rollbacks = [run for run in runs if run.kind == "rollback"]
-    targets = annotate_eligibility(Deployment.objects.filter(pk__in=[run.target_id for run in rollbacks]).only("pk"))
-    cause_ids = {target.pk for target in targets if get_eligibility(target).status == TargetStatus.INCIDENT_CAUSE}
-    return [run for run in rollbacks if run.target_id in cause_ids and _is_cause_new(run)]
 
 
 def _is_cause_new(run: Rollback) -> bool:

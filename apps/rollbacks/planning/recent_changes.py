@@ -159,7 +159,7 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     cause = _select_cause(rollouts)
     databases = list_databases(environment.pk)
     migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
-    failures = list_failures(environment, incident.started_at - MAX_DETECTION_DELAY, now)
+    failures = list_failures(environment, incident.started_at - MAX_DETECTION_DELAY, now, has_databases=bool(databases))
     failures = [failure for failure in failures if failure.started_at <= (incident.resolved_at or now)]
 
     listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]

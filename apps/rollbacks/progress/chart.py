@@ -77,7 +77,7 @@ def build_chart(
     """Return the data for an incident's error rate chart, with markers for the release and events. Four queries.
 
     `suspect` is the release suspected of causing the incident, which is not named for `external` readers.
-    `now` can move the end of the chart into the past. `has_runs=False` saves a query if the incident has no rollbacks.
+    `now` can move the end of the chart into the past. `has_runs=False` saves a query if no rollback has been approved.
     With `run`, the incident's other runs are not marked, so that they cannot displace its labels.
     """
     current_time = timezone.now()

@@ -37,7 +37,7 @@ from apps.rollbacks.progress.pending_cleanup import annotate_cleanup
 from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
-from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_run
+from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_card, load_run
 from apps.rollbacks.views.viewer_context import (
     build_ballot,
     build_cancel_dialog,
@@ -111,6 +111,10 @@ def build_panel_context(request: Request, rollback: Rollback, options: PanelOpti
     if not page_streams_status:
         readings = get_readings(rollback.environment) if rollback.state in STATES_WITH_ERROR_RATE else Readings()
         status = build_status_context(run, get_visibility(request.person), readings)
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        has_voted = any(vote.person_id == request.person.pk for vote in rollback.approval_request.votes.all())
+        if has_voted or not options.is_embedded:  # only then are the missing approvers named
+            status["approval_card"] = load_card(rollback)
     return _add_viewer_context(request, run, status, options)
 
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.accounts.permissions import Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalState
-from apps.approvals.views import CARD_PREFETCHES, build_card
+from apps.approvals.views import CARD_PREFETCHES, build_card, build_vote_summary
 from apps.deployments.events import MARKED_GOOD, MARKED_UNFIT
 from apps.deployments.models import Freeze, Pin
 from apps.deployments.scheduling import find_window
@@ -104,7 +104,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     )  # an incident can affect several
     chart = build_chart(incident_in_environment, rolled_back_release, run=rollback)
     status = build_status_context(run, visibility, chart.readings)
-    approval_card = status.get("approval_card") or _load_card(rollback)  # `status` has it only before approval
+    approval_card = load_card(rollback)
     role_labels = approval_card["names"]
     is_awaiting_votes = rollback.approval_request.state == ApprovalState.OPEN
     step_rows = []
@@ -187,7 +187,7 @@ def _zoom_to_run(chart: ChartData, rollback: Rollback) -> ChartData:
     return replace(chart, points=points, marks=marks) if has_enough_points else chart
 
 
-def _load_card(rollback: Rollback) -> dict[str, Any]:
+def load_card(rollback: Rollback) -> dict[str, Any]:
     prefetch_related_objects([rollback.approval_request], *CARD_PREFETCHES)
     return build_card(rollback.approval_request)
 
@@ -256,8 +256,9 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     previews = [item.value for item in review.destructive_previews]
     # Show since when data would be lost, unless the preview of a destructive step already does.
     has_loss_window = bool(run.plan["losses"] and list_switch_steps(run.plan)) and not previews
+    prefetch_related_objects([rollback.approval_request], "slots", "votes__person")
     return {
-        "approval_card": _load_card(rollback),
+        "approval_card": build_vote_summary(rollback.approval_request),
         "database": formatting.describe_database_impact(run.plan),
         "destructive_previews": previews,
         "loss_window_start": get_loss_window_start(rollback) if has_loss_window else None,

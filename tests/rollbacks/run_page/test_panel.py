@@ -8,8 +8,11 @@ from typing import Any
 from django.template import RequestContext, Template
 
 from apps.accounts.models import Person
+from apps.approvals.requests import Ballot
+from apps.approvals.requests.votes import list_statements
 from apps.deployments.models import Deployment, Service
 from apps.rollbacks.engine import worker
+from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start
 from tests.accounts.conftest import sign_in
@@ -96,3 +99,19 @@ def test_panel_follows_a_run_with_bounded_queries(scenario: Scenario, django_ass
     assert 'role="log"' not in page.text
     assert browser.get(f"{page_url}log/?step=2").text.count('role="log"') == 1
     assert browser.get(f"{page_url}log/?step=x").text.count('role="log"') > 1
+
+
+def test_panel_names_the_missing_approver_after_a_vote(scenario: Scenario) -> None:
+    rollback = scenario.propose()
+    worker.write_heartbeat()
+    approval_request = rollback.approval_request
+    ballot = Ballot(
+        "approve",
+        rollback.plan_hash,
+        accepts=list_statements(approval_request),
+        confirm=approval_request.confirmation_text,
+    )
+    vote_on_run(rollback, ballot, by=scenario.ava)
+
+    assert "Waiting for Cleo" in render_panel(scenario.ava, rollback)
+    assert f"{scenario.ava.name} approved." in render_panel(scenario.rae, rollback)
