@@ -186,7 +186,7 @@ def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator
     """Yield a task for each production environment that is unhealthy and has no open incident."""
     for row in _list_production_rows(overview):
         environment = row.environment
-        health = overview.health[environment.pk]
+        health = row.health or overview.health[environment.pk]
         is_undeclared = health.breaches and environment.pk not in overview.affected_ids
         if is_undeclared and _has_permission(person, DECLARE, environment):
             url = reverse("incidents:new", query={"environment": str(environment.pk)})

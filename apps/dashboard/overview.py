@@ -11,14 +11,16 @@ from zlib import crc32
 
 from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
-from django.db.models import BooleanField, Case, Count, Exists, F, IntegerField, Max, OuterRef, Q, UUIDField, When
+from django.db.models import BooleanField, Case, Count, Exists, F, JSONField, Max, OuterRef, Q, UUIDField, When
+from django.db.models.functions import JSONObject
 
+from apps.accounts.models import Organisation
 from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
-from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment
+from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, non_production_filter
 from apps.health.samples import Point, get_recent_error_rates
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
@@ -81,12 +83,22 @@ class Overview:
         """All active environments by ID, with only the fields needed to name and rank them."""
         active = Environment.objects.filter(organisation_id=self.organisation_id, archived_at=None)
         visible = filter_by_visibility(active, self.visibility).select_related("service").only(*ENVIRONMENT_FIELDS)
-        ranked = visible.annotate(stored_rank=_build_stored_rank())
-        return {environment.pk: environment for environment in ranked}
+        return {environment.pk: environment for environment in visible}
+
+    @cached_property
+    def stored_ranks(self) -> dict[UUID, int]:
+        """The rank of each production environment, going only by its live release and its readiness."""
+        rows = Organisation.objects.values_list(_select_stored_ranks(), flat=True).get(pk=self.organisation_id)
+        return {UUID(row["id"]): row["rank"] for row in rows}
+
+    @property
+    def is_paginated(self) -> bool:
+        return len(self.environments) > MAX_LISTED_ENVIRONMENTS
 
     @cached_property
     def health(self) -> Mapping[UUID, Health]:
-        return get_health_by_environment(list(self.environments.values()))
+        """The state and error rate of every environment. Use `load_rows` for a health text."""
+        return get_health_by_environment(list(self.environments.values()), count_requests=not self.is_paginated)
 
     @cached_property
     def rollbacks(self) -> list[Rollback]:
@@ -157,20 +169,27 @@ class Overview:
 
     def load_rows(self, environments: Sequence[Environment]) -> list[EnvironmentRow]:
         environment_ids = [environment.pk for environment in environments]
-        return build_rows(environment_ids, self.health, self.rollbacks, self.visibility)
+        health = get_health_by_environment(environments) if self.is_paginated else self.health
+        return build_rows(environment_ids, health, self.rollbacks, self.visibility)
 
     def _has_production_problem(self, environment: Environment) -> bool:
         return environment.is_production and self._get_rank(environment) <= NOT_READY
 
-    def _get_rank(self, environment: Any) -> int:
+    def _get_rank(self, environment: Environment) -> int:
         if self.health[environment.pk].breaches:
             return UNHEALTHY
         if environment.pk in self.affected_ids:
             return IN_INCIDENT
-        return int(environment.stored_rank) if environment.is_production else NORMAL
+        return self.stored_ranks.get(environment.pk, NORMAL)
 
 
-@database_function(Environment, IntegerField())
+@database_function(Organisation, ArrayField(JSONField()))
+def _select_stored_ranks() -> ArraySubquery:
+    """Rank all environments in one call. A call for each would start the large plan and read the incidents again."""
+    production = Environment.objects.filter(~non_production_filter(), organisation=OuterRef("pk"), archived_at=None)
+    return ArraySubquery(production.order_by().values_list(JSONObject(id="pk", rank=_build_stored_rank())))
+
+
 def _build_stored_rank() -> Case:
     """Return an expression for an environment's urgency on the overview, from its live release and readiness."""
     is_rolled_back_or_known_bad = build_has_verdict_filter()

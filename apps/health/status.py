@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from uuid import UUID
 
 from django.utils import timezone
@@ -125,12 +126,18 @@ def register_measurement_source(source: MeasurementSource) -> None:
     _sources.append(source)
 
 
-def get_health_by_environment(environments: Collection[Environment], now: datetime | None = None) -> dict[UUID, Health]:
-    """Return the health of each environment by id. One query per source, regardless of their number."""
+def get_health_by_environment(
+    environments: Collection[Environment], now: datetime | None = None, *, count_requests: bool = True
+) -> dict[UUID, Health]:
+    """Return the health of each environment by id. One query per source, regardless of their number.
+
+    `count_requests=False` is faster for hundreds of environments. Its only effect is that texts omit the sample size.
+    """
     if not environments:
         return {}
     measurements: dict[UUID, list[Measurement]] = defaultdict(list)
-    for source in (_iter_synthetic_measurements, *_sources, _iter_crash_measurements):
+    synthetic_source: MeasurementSource = partial(_iter_synthetic_measurements, count_requests=count_requests)
+    for source in (synthetic_source, *_sources, _iter_crash_measurements):
         for environment_id, measurement in source(environments, now or timezone.now()):
             measurements[environment_id].append(measurement)
     paused_ids = readings.find_paused(environments, now or timezone.now())
@@ -141,16 +148,17 @@ def get_health_by_environment(environments: Collection[Environment], now: dateti
 
 
 def _iter_synthetic_measurements(
-    environments: Collection[Environment], now: datetime
+    environments: Collection[Environment], now: datetime, *, count_requests: bool
 ) -> Iterator[tuple[UUID, Measurement]]:
     """Yield each environment's current error rate together with its threshold."""
-    errors_by_environment = readings.get_current_errors(environments)
+    errors_by_environment = readings.get_current_errors(environments, count_requests=count_requests)
     for environment in environments:
         errors = errors_by_environment.get(environment.pk)
         if errors is None:
             continue
         threshold = environment.error_threshold_percent
-        text = f"{format_percent(errors.percent)} error rate ({errors.description}, threshold {threshold:g}%)"
+        sample_size = f"{errors.description}, " if count_requests else ""
+        text = f"{format_percent(errors.percent)} error rate ({sample_size}threshold {threshold:g}%)"
         position = "above" if errors.percent > threshold else "within"
         summary = f"The error rate is {position} the threshold"
         is_stale = readings.is_stale(environment, errors.measured_at, now)

@@ -23,6 +23,14 @@ MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
 MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
+LATEST_ROUNDS_SQL = """
+SELECT e.id, r.* FROM deployments_environment e CROSS JOIN LATERAL (
+  SELECT requests, failures, at, live_since FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC
+  LIMIT CASE WHEN %(count_requests)s OR 0 < ANY (
+    SELECT failures FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC LIMIT %(max_rounds)s
+  ) THEN %(max_rounds)s ELSE 1 END) r
+WHERE e.id = ANY(%(environments)s) ORDER BY r.at DESC
+"""
 
 Point = tuple[datetime, float | None]
 
@@ -106,26 +114,22 @@ def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list
     return {pk: list(_iter_points(samples, max_gap)) for pk, samples in samples_by_environment.items()}
 
 
-def get_current_errors(environments: Collection[Environment]) -> dict[UUID, ErrorSample]:
-    """Return the latest rolling window of each environment whose last round measured something. One query."""
-    samples_by_environment = _load_latest_samples(environments)
-    return {pk: window for pk, samples in samples_by_environment.items() if (window := sum_window(samples))}
+def get_current_errors(environments: Collection[Environment], *, count_requests: bool) -> dict[UUID, ErrorSample]:
+    """Return the latest rolling window of each environment whose last round measured something. One query.
 
-
-def _load_latest_samples(environments: Collection[Environment]) -> defaultdict[UUID, list[ErrorSample]]:
-    """Map each environment's ID to its latest probe rounds, newest first."""
+    Without `count_requests`, a window that has no failures is reduced to its latest round, which has the same rate.
+    """
+    parameters: dict[str, list[UUID] | int] = {
+        "environments": [environment.pk for environment in environments],
+        "count_requests": count_requests,
+        "max_rounds": MAX_ROUNDS_PER_WINDOW,
+    }
+    samples_by_environment = defaultdict(list)
     with connection.cursor() as cursor:
-        cursor.execute(
-            """SELECT e.id, r.* FROM deployments_environment e CROSS JOIN LATERAL
-                 (SELECT requests, failures, at, live_since FROM checks_proberound
-                  WHERE environment_id = e.id ORDER BY at DESC LIMIT %s) r
-               WHERE e.id = ANY(%s) ORDER BY r.at DESC""",
-            [MAX_ROUNDS_PER_WINDOW, [environment.pk for environment in environments]],
-        )
-        samples_by_environment = defaultdict(list)
+        cursor.execute(LATEST_ROUNDS_SQL, parameters)
         for pk, *values in cursor.fetchall():
             samples_by_environment[pk].append(ErrorSample(*values))
-    return samples_by_environment
+    return {pk: window for pk, samples in samples_by_environment.items() if (window := sum_window(samples))}
 
 
 def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
@@ -144,9 +148,10 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
 
     One query for each.
     """
-    rounds = list(
-        ProbeRound.objects.filter(environment=environment).defer("paths").order_by("-at")[:MAX_ROUNDS_PER_WINDOW]
+    rows = environment.probe_rounds.values_list(
+        "requests", "failures", "at", "live_since", "slowest_ms", "version", "detail", named=True
     )
+    rounds = list(rows.order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(stale=True)
     latest_round = rounds[0]
@@ -166,11 +171,11 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
 
 
 def list_latest_rounds(environments: Collection[Environment]) -> list[ProbeRound]:
-    """Return the latest round of each environment that has a URL and was probed. One query."""
+    """Return the latest round of each environment that has a URL and was probed. Two queries."""
     probed_ids = [environment.pk for environment in environments if environment.public_url]
     latest = ProbeRound.objects.filter(environment=OuterRef("pk")).order_by("-at").values("pk")[:1]
-    round_ids = Environment.objects.filter(pk__in=probed_ids).values(round_id=Subquery(latest))
-    return list(ProbeRound.objects.filter(pk__in=round_ids))
+    round_ids = Environment.objects.filter(pk__in=probed_ids).values_list(Subquery(latest), flat=True)
+    return list(ProbeRound.objects.filter(pk__in=list(round_ids)))  # with a subquery, Postgres may hash every round
 
 
 def find_paused(environments: Collection[Environment], now: datetime) -> set[UUID]:

@@ -1,0 +1,92 @@
+"""The shortcuts that keep the overview and the incident page fast do not change what they show."""
+
+from datetime import timedelta
+
+import pytest
+from django.db import connection
+from django.utils import timezone
+
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.dashboard.overview import Overview
+from apps.health.models import ProbeRound
+from apps.health.samples.readings import get_current_errors
+from apps.health.status import get_health
+from apps.rollbacks.engine import worker
+from tests.accounts.conftest import sign_in
+from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
+from tests.deployments.factories import EnvironmentFactory
+from tests.rollbacks.conftest import ONLY_HOSTING
+
+MAX_APPROVAL_PAGE_QUERIES = 50
+OK, FAILED, UNMEASURED = (1, 0), (1, 1), (0, 0)  # the requests and failures of a round
+
+
+def create_probed_environment(rounds, **fields):
+    """Create an environment with probe rounds ten seconds apart, newest first."""
+    environment = EnvironmentFactory(**fields)
+    now = timezone.now()
+    ProbeRound.objects.bulk_create(
+        ProbeRound(
+            organisation_id=environment.organisation_id,
+            environment=environment,
+            at=now - timedelta(seconds=10 * index),
+            requests=requests,
+            failures=failures,
+        )
+        for index, (requests, failures) in enumerate(rounds)
+    )
+    return environment
+
+
+@pytest.mark.parametrize(
+    ("rounds", "state"),
+    [
+        pytest.param([OK] * 40, "in_order", id="healthy"),
+        pytest.param([FAILED] + [OK] * 40, "broken", id="latest round failed"),
+        pytest.param([OK] * 29 + [FAILED], "broken", id="oldest round of the window failed"),
+        pytest.param([OK] * 30 + [FAILED], "in_order", id="failure before the window"),
+        pytest.param([OK] * 10 + [FAILED] * 10, "in_order", id="recovered"),
+        pytest.param([UNMEASURED] + [OK] * 10, "unmeasured", id="latest round measured nothing"),
+    ],
+)
+def test_paginated_overview_agrees_with_the_environments_own_health(db, monkeypatch, rounds, state):
+    monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 1)
+    environment = create_probed_environment(rounds)
+    EnvironmentFactory(service=environment.service, name="staging", kind="staging")
+    expected = get_health(environment)
+
+    overview = Overview(environment.organisation_id, FULL_VISIBILITY)
+
+    assert overview.health[environment.pk].state == expected.state == state
+    assert overview.health[environment.pk].synthetic_error_percent == expected.synthetic_error_percent
+    assert [row.health for row in overview.environment_rows] == [expected]
+
+
+def test_ranking_loads_one_round_of_a_healthy_environment(db):
+    environment = create_probed_environment([OK] * 40)
+
+    assert get_current_errors([environment], count_requests=False)[environment.pk].request_count == 1
+    assert get_current_errors([environment], count_requests=True)[environment.pk].request_count == 30
+
+
+@pytest.mark.parametrize("enable_seqscan", ["on", "off"])
+def test_scans_of_a_table_and_of_an_index_are_both_counted(db, enable_seqscan):
+    create_probed_environment([OK] * 40)
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT set_config('enable_seqscan', %s, true)", [enable_seqscan])
+        with count_scanned_rows() as scanned_rows:
+            cursor.execute(f"SELECT requests AS seqscan_{enable_seqscan} FROM checks_proberound ORDER BY id")
+
+    assert scanned_rows[PROBE_ROUNDS] >= 40
+    assert scanned_rows[EVENTS] == scanned_rows[DEPLOYMENTS] == 0
+
+
+def test_incident_page_with_a_pending_approval_has_bounded_queries(scenario, django_assert_max_num_queries):
+    scenario.propose(ONLY_HOSTING)
+    worker.write_heartbeat()
+    browser = sign_in(scenario.ava)
+    url = scenario.incident.get_absolute_url()
+    browser.get(url)
+
+    with django_assert_max_num_queries(MAX_APPROVAL_PAGE_QUERIES):
+        assert "data-approve>" in browser.get(url).text
