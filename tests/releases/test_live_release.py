@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
@@ -13,7 +14,7 @@ from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
 from apps.releases.targets.candidates import list_targets
 from apps.releases.tracking import host as hosted
-from apps.releases.tracking import host_polling
+from apps.releases.tracking import host_polling, poll_schedule
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.live_status import get_live_status
 from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
@@ -253,6 +254,15 @@ def test_release_is_matched_by_any_host_alias(hosted_environment: Environment) -
     )
     assert apply_host_report(hosted_environment, host_state).live == registered
     assert host_state.deployments[registered.reference] is host_deployment
+
+
+def test_polling_continues_after_a_full_batch(hosted_environment: Environment, monkeypatch: pytest.MonkeyPatch) -> None:
+    hosting = hosted_environment.connections.get().connection
+    EnvironmentFactory(service=ServiceFactory(organisation=hosting.organisation), connections={"hosting": hosting})
+    host_polling.poll_due()  # the first poll also fetches details of new deployments
+    Environment.objects.update(next_poll_at=None)
+    monkeypatch.setattr(poll_schedule, "BATCH_SIZE", 1)
+    assert host_polling.poll_due() == 2
 
 
 def test_unchanged_polls_use_constant_query_count(hosted_environment: Environment) -> None:

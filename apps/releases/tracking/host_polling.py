@@ -71,7 +71,7 @@ def poll_due() -> int:
             # Wait briefly, to save responses in batches. Slower ones are picked up by a later iteration.
             wait([poll.future for poll in polls.values()], timeout=BATCH_WINDOW_SECONDS)
             polls = _save_finished(polls, executor)
-            if not polls:
+            if not polls and len(environments) < poll_schedule.BATCH_SIZE:  # more may be due after a full batch
                 return claimed_count
 
 
