@@ -24,6 +24,7 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.clock import database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
+from apps.core.wakeups import Channel, Topic
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.notifications.delivery import BULKHEAD
@@ -46,6 +47,7 @@ MAX_ATTEMPTS = 8
 MAX_NAME_CONFLICTS = 4
 MAX_BASE_NAME_LENGTH = 60
 CHANNEL_CARD_PREFIX = "channel:"  # deduplication key prefix of the first message in a channel
+CHANNEL_REQUESTED = Topic(Channel.QUEUES, "incident channels")
 
 
 @dataclass(frozen=True)
@@ -87,13 +89,14 @@ def request_channel(connection: Connection, incident: Incident) -> None:
             connection=connection,
             defaults={"base_name": name, "next_attempt_at": database_now()},
         )
+        CHANNEL_REQUESTED.notify()
 
 
 def get_due_channels() -> QuerySet[IncidentChannel]:
     return IncidentChannel.objects.filter(next_attempt_at__lte=Now())
 
 
-@periodic_task("create incident channels", interval_seconds=2, due=[get_due_channels])
+@periodic_task("create incident channels", interval_seconds=2, due=[get_due_channels], wake_on=CHANNEL_REQUESTED)
 def create_due_channels() -> int:
     """Make one attempt for each channel that is due. Return the number of attempts. Idempotent."""
     attempts = process_per_destination(

@@ -28,6 +28,7 @@ from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
+from apps.core.wakeups import Channel, Topic
 from apps.incidents.impact import copy_for_viewer, describe_environments, get_environment_ids
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
@@ -53,6 +54,7 @@ RECHECK_INTERVAL = timedelta(seconds=30)  # fallback for when no event triggers 
 TIMEOUT_SECONDS = 10.0
 BACKOFF = Backoff(2, 5, 15, 60, 120, 300)
 MAX_FAILURES = 20
+REFRESH_REQUESTED = Topic(Channel.QUEUES, "live chat messages")
 
 
 def schedule_refresh(event: Event) -> int:
@@ -75,14 +77,17 @@ def schedule_refresh(event: Event) -> int:
     affected_messages = LiveMessage.objects.filter(
         subject_filter, organisation_id=event.organisation_id, notification__state="delivered"
     )
-    return affected_messages.update(next_check_at=clock_timestamp())
+    due_count = affected_messages.update(next_check_at=clock_timestamp())
+    if due_count:
+        REFRESH_REQUESTED.notify()
+    return due_count
 
 
 def get_due_messages() -> QuerySet[LiveMessage]:
     return LiveMessage.objects.filter(next_check_at__lte=Now(), notification__state="delivered")
 
 
-@periodic_task("update live chat messages", interval_seconds=2, due=[get_due_messages])
+@periodic_task("update live chat messages", interval_seconds=2, due=[get_due_messages], wake_on=REFRESH_REQUESTED)
 def refresh_due() -> int:
     """Edit every due message that is out of date, and return how many were edited. Idempotent."""
     edited = process_per_destination(

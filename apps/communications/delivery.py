@@ -8,6 +8,7 @@ from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.notifications import delivery
 from apps.notifications.destinations import get_due_notifications, get_due_pages
 from apps.notifications.models import Notification
+from apps.notifications.outbox import MESSAGE_QUEUED, PAGE_QUEUED
 from apps.paging.external_pagers import is_obsolete
 from apps.paging.page_links import mask_secret_link
 from apps.status_pages.subscribers import finalize_notification, is_sender_rejection, prepare_retry
@@ -27,13 +28,19 @@ def _after_attempt(notification: Notification, outcome: Outcome) -> bool:
 POLICY = delivery.DeliveryPolicy(get_send_method, is_sender_rejection, _after_attempt, get_recipient_label)
 
 
-@periodic_task("deliver notifications", interval_seconds=2, due=[get_due_notifications])
+@periodic_task("deliver notifications", interval_seconds=2, due=[get_due_notifications], wake_on=MESSAGE_QUEUED)
 def deliver_due() -> int:
     """Send the messages that are due, and return the number delivered."""
     return delivery.deliver(get_due_notifications(), POLICY)
 
 
-@periodic_task("deliver pages", interval_seconds=2, due=[get_due_pages], max_skip_seconds=PAGING_MAX_SKIP_SECONDS)
+@periodic_task(
+    "deliver pages",
+    interval_seconds=2,
+    due=[get_due_pages],
+    max_skip_seconds=PAGING_MAX_SKIP_SECONDS,
+    wake_on=PAGE_QUEUED,
+)
 def deliver_pages() -> int:
     """Send the pages that are due, even while `deliver_due` works through a backlog. Return the number delivered."""
     return delivery.deliver(get_due_pages(), POLICY)

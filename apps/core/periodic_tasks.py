@@ -4,10 +4,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db.models import Model, QuerySet
 
 from apps.core.discovery import Registry
 from apps.core.task_isolation import FailureTracker
+from apps.core.wakeups import Topic
 
 DueCondition = Callable[[], QuerySet[Model, object]]
 TaskFunction = TypeVar("TaskFunction", bound=Callable[[], object])
@@ -24,6 +26,7 @@ class PeriodicTask:
     function: Callable[[], object]
     due_conditions: tuple[DueCondition, ...] = ()
     max_skip_seconds: float | None = DEFAULT_MAX_SKIP_SECONDS
+    wake_on: Topic | None = None
     tracker: FailureTracker = field(default_factory=FailureTracker, compare=False)
 
 
@@ -36,6 +39,7 @@ def periodic_task(
     interval_seconds: float,
     due: Sequence[DueCondition] = (),
     max_skip_seconds: float | None = DEFAULT_MAX_SKIP_SECONDS,
+    wake_on: Topic | None = None,
 ) -> Callable[[TaskFunction], TaskFunction]:
     """Run the decorated function at worker start-up, and again `interval_seconds` after each call returns.
 
@@ -45,10 +49,13 @@ def periodic_task(
       compiled to SQL once, so they must use `Now()` for the time and run no queries.
     - `max_skip_seconds`: run at least this often even then, in case `due` misses some work; None turns this off. If
       the function returns a true value on such a run, it found work, and a warning is logged.
+    - `wake_on`: also check `due` whenever this topic is notified, instead of waiting for the next interval.
     """
+    if wake_on and not due:
+        raise ImproperlyConfigured(f"The periodic task “{name}” needs `due` conditions to use `wake_on`.")
 
     def register(function: TaskFunction) -> TaskFunction:
-        _tasks.register(name, PeriodicTask(name, interval_seconds, function, tuple(due), max_skip_seconds))
+        _tasks.register(name, PeriodicTask(name, interval_seconds, function, tuple(due), max_skip_seconds, wake_on))
         return function
 
     return register

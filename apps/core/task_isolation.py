@@ -11,7 +11,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, wait
+from concurrent.futures import Future
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -110,6 +110,17 @@ class FailureTracker:
 
 
 _current_tracker: ContextVar[FailureTracker] = ContextVar("failure_tracker")
+_current_interrupt: ContextVar[threading.Event] = ContextVar("interrupt")
+
+
+@contextmanager
+def interruptible_by(interrupt: threading.Event) -> Iterator[None]:
+    """In the block, `process_concurrently` looks for new work as soon as the event is set."""
+    token = _current_interrupt.set(interrupt)
+    try:
+        yield
+    finally:
+        _current_interrupt.reset(token)
 
 
 def get_item_id(item: object) -> object:
@@ -247,19 +258,27 @@ def process_concurrently(
     """
     in_flight: dict[Future[Result], Item] = {}
     saved: list[Saved] = []
+    interrupt = _current_interrupt.get(threading.Event())
 
     def finish_call(future: Future[Result]) -> Saved:
         return save(in_flight[future], future.result())
 
     while True:
+        interrupt.clear()
         started = start_calls(in_flight.values())
+        for call in started:
+            call.add_done_callback(lambda _: interrupt.set())
         in_flight.update(started)
         if not in_flight:
             return saved
         if not db.connection.in_atomic_block:
             db.connection.close()  # returns it to the pool while this thread waits
-        timeout = 0 if started else poll_seconds  # `start_calls` may have left some for its next turn
-        finished = list(wait(in_flight, timeout, FIRST_COMPLETED).done)[:MAX_CALLS_PER_TURN]
+        # If it started any, `start_calls` may have left more for its next turn.
+        if not started and not any(call.done() for call in in_flight):
+            interrupt.wait(poll_seconds)
+        finished = [call for call in in_flight if call.done()]
+        # Save the oldest, whose leases expire first, and the newest, so that a quick call does not wait for timeouts.
+        del finished[MAX_CALLS_PER_TURN // 2 : -MAX_CALLS_PER_TURN // 2]
         saved += process_each(finished, finish_call, key=lambda future: key(in_flight[future]), lease=lease)
         while finished:  # forget these calls, even if their results could not be saved
             del in_flight[finished.pop()]

@@ -27,7 +27,7 @@ from apps.detection import alert_incidents, alert_storage, events
 from apps.detection.alert_incidents import Activation, record_alert_event
 from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
 from apps.detection.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
-from apps.detection.detections import lock_environment, request_batch_pages, request_page
+from apps.detection.detections import PAGE_REQUESTED, lock_environment, request_batch_pages, request_page
 from apps.detection.models import Alert, AlertOutcome, AlertRule
 from apps.incidents.models import Incident
 from apps.providers import registry
@@ -164,6 +164,7 @@ class _Batch:
             request_page(detection, cause.rule.environment, headline=cause.alert.title, alert=cause.alert)
         if self.activations or self.resumed_keys:
             request_batch_pages(Alert.objects.filter(connection=self.connection))
+            PAGE_REQUESTED.notify()
         alert_incidents.end_previous_outages(self.activations)
         self._record_timeline_entries(maintenance_titles)
         return list(self.rows.values())

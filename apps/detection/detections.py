@@ -11,6 +11,7 @@ from django.db.models.functions import Coalesce, Now
 
 from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
+from apps.core.wakeups import Channel, Topic
 from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.correlation import Candidate, Signal, select_incident
@@ -24,6 +25,7 @@ USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked
 ALERT_NAME = Coalesce(KT("labels__alertname"), "title", output_field=TextField())
 MAX_BACKDATING = timedelta(days=1)  # an earlier start time is replaced with the current time
 MAX_DESCRIPTION_LENGTH = 500
+PAGE_REQUESTED = Topic(Channel.QUEUES, "page requests")
 
 
 def lock_environment(environment: Environment) -> None:
@@ -193,10 +195,14 @@ def request_page(
         created_at=detection.raised_at,
     )
     PageRequest.objects.bulk_create([request], ignore_conflicts=True)
+    PAGE_REQUESTED.notify()
 
 
 def request_batch_pages(alerts: QuerySet[Alert]) -> None:
-    """Store one request for each incident and `page_due_at` among the alerts, unless it is already waiting."""
+    """Store one request for each incident and `page_due_at` among the alerts, unless it is already waiting.
+
+    It does not notify `PAGE_REQUESTED`, because the paging task also calls it and would keep waking itself.
+    """
     waiting = alerts.filter(page_due_at__isnull=False, incident__isnull=False).select_related("incident", "rule")
     batch_fields = ("incident_id", "page_due_at")
     requests = [

@@ -10,8 +10,9 @@ from django.db.models import Model
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope
-from apps.core.clock import database_now
+from apps.core.clock import clock_timestamp
 from apps.core.parsing.text import INVISIBLE_CHARS
+from apps.core.wakeups import Channel, Topic
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 
@@ -20,6 +21,8 @@ CORRECTION_PREFIX = "corrected:"  # deduplication key prefix of a pager note
 MAX_KEY_LENGTH = 120
 MAX_CHANNEL_LENGTH = 120
 MAX_SUBJECT_LENGTH = 79  # of a subject that the portal writes; users may write longer ones
+MESSAGE_QUEUED = Topic(Channel.QUEUES, "messages")
+PAGE_QUEUED = Topic(Channel.QUEUES, "pages")
 
 
 # Bidi controls and invisible characters: our pages make them visible, but email and chat clients would apply them.
@@ -95,7 +98,7 @@ def enqueue(
     `scopes` are what the text names or quotes. Pass none if it is only about its incident or the whole organisation.
     `subject` is collapsed to one line to prevent header injection.
     """
-    _, created = Notification.objects.get_or_create(
+    notification, created = Notification.objects.get_or_create(
         organisation_id=connection.organisation_id,
         deduplication_key=deduplication_key,
         connection=connection,
@@ -105,7 +108,15 @@ def enqueue(
             **fields,
             "text": sanitise_body(text),
             "subject": sanitise_subject(subject),
-            "next_attempt_at": database_now(),
+            "next_attempt_at": clock_timestamp(),
         },
     )
+    if created:
+        wake_delivery(notification)
     return int(created)
+
+
+def wake_delivery(notification: Notification) -> None:
+    """Wake the task that delivers this notification when the transaction commits."""
+    topic = PAGE_QUEUED if notification.page_level or notification.pager_state else MESSAGE_QUEUED
+    topic.notify()

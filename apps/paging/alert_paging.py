@@ -14,7 +14,7 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection.alert_incidents import format_title
-from apps.detection.detections import request_batch_pages, request_page
+from apps.detection.detections import PAGE_REQUESTED, request_batch_pages, request_page
 from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
 from apps.incidents.impact import get_environment_ids
@@ -42,6 +42,7 @@ def get_due_alerts() -> QuerySet[Alert]:
     interval_seconds=2,
     due=[get_due_requests, get_due_alerts],
     max_skip_seconds=PAGING_MAX_SKIP_SECONDS,
+    wake_on=PAGE_REQUESTED,
 )
 def page_on_call() -> int:
     """Announce the due requests, and return the number of notifications."""

@@ -20,6 +20,7 @@ from apps.notifications.outbox import CORRECTION_PREFIX, NotificationFields, Rel
 from apps.paging.models import PageState
 from apps.paging.pagerduty_incidents import list_pager_slugs
 from apps.providers.models import Connection
+from apps.timeline.consumers import EVENT_RECORDED
 from rollback_portal.sdk.contract import ActionCall
 
 PAGERDUTY_KEY_PREFIX = "rollback-portal-"  # the adapter's deduplication key is this prefix and the trigger's ID
@@ -74,7 +75,7 @@ def get_outdated_triggers() -> QuerySet[Notification]:
     return open_triggers.filter(_IS_RESOLVED | is_acknowledged_here)
 
 
-@periodic_task("update external pagers", interval_seconds=2, due=[get_outdated_triggers])
+@periodic_task("update external pagers", interval_seconds=2, due=[get_outdated_triggers], wake_on=EVENT_RECORDED)
 def queue_state_changes() -> int:
     """Queue the outstanding acknowledgements and resolutions, and return how many."""
     return sum(process_each(get_outdated_triggers(), _queue_state_change))

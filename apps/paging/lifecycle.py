@@ -27,6 +27,7 @@ from apps.paging import escalation, events, recipients
 from apps.paging.models import Page, PageLevel, PageState, StopReason
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event
 
 DELIVERY_TIMEOUT = timedelta(minutes=1)  # how long a failing delivery may delay the escalation
@@ -206,7 +207,11 @@ def get_due_pages() -> QuerySet[Page]:
 
 
 @periodic_task(
-    "escalate and resolve pages", interval_seconds=2, due=[get_due_pages], max_skip_seconds=PAGING_MAX_SKIP_SECONDS
+    "escalate and resolve pages",
+    interval_seconds=2,
+    due=[get_due_pages],
+    max_skip_seconds=PAGING_MAX_SKIP_SECONDS,
+    wake_on=EVENT_RECORDED,
 )
 def advance_due_pages() -> int:
     """Resolve or escalate the pages that are due, and return how many were examined."""

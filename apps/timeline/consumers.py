@@ -4,7 +4,7 @@ Each handler has a cursor in each organisation's log, which advances in the hand
 become visible in order, so neither a crash nor a late commit can skip an event. An event whose handler raises is stored
 as a `FailedEvent` and retried, while the cursor moves on.
 
-Workers poll the log. The post-commit signal only wakes a consumer sooner, so nothing depends on it.
+Workers poll the log. Wake-ups and the post-commit signal only run a consumer sooner, so nothing depends on them.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from apps.core.discovery import Registry
 from apps.core.leases import Backoff
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.core.wakeups import Channel, Topic
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import ChainHead, Event, EventCursor, FailedEvent
 
@@ -34,6 +35,8 @@ logger = logging.getLogger(__name__)
 
 MAX_EVENTS_PER_TURN = 500  # after this many, the other organisations get their turn
 BACKOFF = Backoff(2, 5, 15, 60, 300, 900)
+# A run records several events per step. The delay batches them, and lets a page or a run's first request go ahead.
+EVENT_RECORDED = Topic(Channel.AUDIT_LOG, delay_seconds=0.25)
 
 HandlerFunction = TypeVar("HandlerFunction", bound=Callable[[Event], object])
 BatchFunction = TypeVar("BatchFunction", bound=Callable[[Sequence[Event]], object])
@@ -53,7 +56,7 @@ class EventHandler:
 HANDLERS: Registry[str, EventHandler] = Registry("registrations")
 
 # Set while this thread runs handlers. The wake-ups that they cause are queued here, so that they do not recurse.
-_queued_wake_ups: ContextVar[list[tuple[EventHandler, UUID]] | None] = ContextVar("queued_wake_ups", default=None)
+_queued_wake_ups: ContextVar[list[tuple[EventHandler, Event]] | None] = ContextVar("queued_wake_ups", default=None)
 
 
 def event_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable[[HandlerFunction], HandlerFunction]:
@@ -85,22 +88,23 @@ def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction
 def wake(event: Event) -> None:
     """Run the eager consumers of a committed event. An error is only logged, because a worker will run them too."""
     handlers = [handler for handler in HANDLERS.values() if handler.is_eager and event.kind in handler.kinds]
-    wake_ups = [(handler, event.organisation_id) for handler in handlers]
+    wake_ups = [(handler, event) for handler in handlers]
     if (queue := _queued_wake_ups.get()) is not None:
         queue.extend(wake_ups)
         return
     with _queueing_wake_ups(wake_ups):
         while wake_ups:
-            handler, organisation_id = wake_ups.pop(0)
+            handler, trigger = wake_ups.pop(0)
             try:
-                while _handle_next(handler, organisation_id, wait=True):
+                # Stop at this event, because each later one sends its own signal.
+                while (events := _handle_next(handler, trigger.organisation_id, wait=True)) and trigger not in events:
                     continue
             except Exception:
                 logger.exception("Could not run “%s” after the commit; a worker will.", handler.name)
 
 
 @contextmanager
-def _queueing_wake_ups(queue: list[tuple[EventHandler, UUID]]) -> Iterator[None]:
+def _queueing_wake_ups(queue: list[tuple[EventHandler, Event]]) -> Iterator[None]:
     token = _queued_wake_ups.set(queue)
     try:
         yield
@@ -134,7 +138,9 @@ def get_unread_logs() -> QuerySet[ChainHead]:
     return ChainHead.objects.filter(Exists(cursors.filter(seq__lt=OuterRef("seq"))) | ~Exists(cursors), seq__gt=0)
 
 
-@periodic_task("consume audit events", interval_seconds=2, due=[get_unread_logs], max_skip_seconds=None)
+@periodic_task(
+    "consume audit events", interval_seconds=2, due=[get_unread_logs], max_skip_seconds=None, wake_on=EVENT_RECORDED
+)
 def consume_events() -> None:
     """Hand every organisation's unread events to their handlers, including the events that those record."""
     with _queueing_wake_ups([]):  # discarded, because the loop reaches those events in order
@@ -157,8 +163,8 @@ def _consume_log(organisation_id: UUID) -> bool:
         for name, position in list(positions.items()):
             if position >= event.committed_seq or event.kind not in HANDLERS[name].kinds:
                 continue
-            if new_position := _handle_next(HANDLERS[name], organisation_id, wait=False):
-                positions[name], has_handled = new_position, True
+            if events := _handle_next(HANDLERS[name], organisation_id, wait=False):
+                positions[name], has_handled = events[-1].committed_seq, True
             else:  # another process is running this handler
                 del positions[name]
 
@@ -180,8 +186,8 @@ def _load_positions(organisation_id: UUID) -> dict[str, int]:
     return {name: positions.get(name, start) for name in HANDLERS}
 
 
-def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) -> int | None:
-    """Hand the handler its next events and return its new position, or None if it has none.
+def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) -> list[Event]:
+    """Hand the handler its next events, if any, and return them.
 
     With `wait`, wait for another process that is running the handler. Otherwise leave the events to it.
     """
@@ -194,11 +200,11 @@ def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) ->
                 _load_positions(organisation_id)
                 cursor = cursors.select_for_update().get()
             if cursor is None:
-                return None
+                return []
             unread = Event.objects.after(cursor.seq).filter(organisation=organisation_id, kind__in=handler.kinds)
             events = list(unread.select_related("incident")[: handler.batch_size])
             if not events:
-                return None
+                return []
             handler.function(events)
             cursors.update(seq=events[-1].committed_seq)
     except Exception as error:
@@ -206,7 +212,7 @@ def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) ->
             raise
         logger.exception("“%s” failed for event %s, and will be retried.", handler.name, events[0].pk)
         _set_aside(handler, events, error)
-    return events[-1].committed_seq
+    return events
 
 
 @transaction.atomic

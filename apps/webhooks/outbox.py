@@ -7,10 +7,13 @@ from collections.abc import Sequence
 from django.db.models import Exists, F, OuterRef, QuerySet
 from django.db.models.functions import Now
 
+from apps.core.wakeups import Channel, Topic
 from apps.timeline.consumers import event_batch_handler
 from apps.timeline.models import Event
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from apps.webhooks.payloads import EVENT_TYPES, TYPES_BY_KIND, build_payload, should_publish
+
+DELIVERY_QUEUED = Topic(Channel.QUEUES, "webhooks")
 
 
 def get_due_deliveries() -> QuerySet[WebhookDelivery]:
@@ -42,10 +45,12 @@ def queue_events(events: Sequence[Event]) -> None:
 
 
 def enqueue(endpoint: WebhookEndpoint, event: Event) -> WebhookDelivery:
-    return WebhookDelivery.objects.create(
+    delivery = WebhookDelivery.objects.create(
         organisation_id=endpoint.organisation_id,
         endpoint=endpoint,
         event_id=event.pk,
         event_type=TYPES_BY_KIND[event.kind].name,
         payload=build_payload(event),
     )
+    DELIVERY_QUEUED.notify()
+    return delivery

@@ -46,6 +46,7 @@ class Claim:
     interval_seconds=2,
     due=[outbox.get_due_endpoints],
     max_skip_seconds=None,
+    wake_on=outbox.DELIVERY_QUEUED,
 )
 def deliver_webhooks() -> int:
     """Send deliveries until none is due or in flight. Return the number of attempts."""

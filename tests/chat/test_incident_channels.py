@@ -7,11 +7,14 @@ from slack_sdk import WebClient
 
 from apps.chat import incident_channels
 from apps.chat.models import IncidentChannel
+from apps.incidents.lifecycle import change_severity
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
 from apps.timeline.models import Event
+from tests.benchmarks.helpers import wait_until
 from tests.communications.workspace import MIA, TEAM, deliver
 from tests.incidents.factories import IncidentFactory
+from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
 
 NAME = "inc-1-share-links-fail"
 
@@ -108,3 +111,14 @@ def test_thread_is_used_if_the_workspace_forbids_channels(slack, chat, incident)
     assert reply["thread_ts"] == root["ts"]
     assert incident_channels.get_chat_link(incident).url.endswith(root["ts"])
     assert "restricted_action" in Event.objects.get(kind="chat_channel.failed", incident=incident).details["reason"]
+
+
+def test_thread_channel_and_card_edits_need_no_poll(transactional_db, slack, chat, environment, ian):
+    Connection.objects.filter(pk=chat.pk).update(settings={**chat.settings, "incident_channels": "public"})
+    with woken_workers():
+        incident = IncidentFactory(environment=environment, severity="P2")
+        cards = incident.notifications.filter(state="delivered", live_message__isnull=False)
+        wait_until(lambda: cards.count() == 2, TIMEOUT_SECONDS)  # in the thread and in the channel
+        change_severity(incident, severity="P0", by=ian)
+        wait_until(lambda: "P0" in slack.list_messages()[0]["text"], TIMEOUT_SECONDS)
+    assert len(list_incident_channels(slack)) == 1

@@ -18,6 +18,7 @@ import httpx
 import pytest
 
 from apps.approvals.requests.ballot import Ballot
+from apps.core.wakeups import Channel, listener
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle as incidents
@@ -25,7 +26,6 @@ from apps.providers.connections.credentials import load_config
 from apps.providers.models import Runner, RunnerJob
 from apps.providers.runners import job_waiter, jobs, lifecycle, long_polls
 from apps.providers.runners.channel import DatabaseChannel
-from apps.providers.runners.wakeups import listener
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.replaced_credentials import find_replacement
@@ -239,7 +239,7 @@ def test_long_polls_outnumber_threads_and_connections_and_end_at_shutdown(portal
     runner, token, _ = lifecycle.enrol(token, hostname="host", version="1")
     with ThreadPoolExecutor(1) as executor:
         polls = executor.submit(post_all, portal_url, "poll", [{"protocol": 1, "wait_seconds": 20}] * 30, token)
-        wait_until(lambda: len(listener._callbacks.get(str(runner.pk), ())) == 30)
+        wait_until(lambda: len(listener._callbacks.get((Channel.RUNNER_JOBS, str(runner.pk)), ())) == 30)
         long_polls.end_long_polls()
         assert [response.json()["jobs"] for response in polls.result(10)] == [[]] * 30
 

@@ -296,7 +296,7 @@ def test_row_42_only_guarded_modules_open_connections() -> None:
     socket_calls = set(re.findall(r"socket\.(\w+)", ast.unparse(provider_modules[ACCOUNT_MODULE])))
     assert socket_calls == {"inet_aton", "inet_ntoa"}
     psycopg_modules = {name for name, tree in provider_modules.items() if "psycopg.connect(" in ast.unparse(tree)}
-    assert psycopg_modules == {SQL_MODULE, "apps/providers/runners/wakeups.py"}  # LISTEN on the portal's database
+    assert psycopg_modules == {SQL_MODULE}
     assert "egress_policy.resolve(" in ast.unparse(provider_modules[SQL_MODULE])
     socket_mode_source = ast.unparse(provider_modules[SOCKET_MODE_MODULE])
     assert "open_websocket_socket(self.url" in socket_mode_source

@@ -75,6 +75,17 @@ def test_signal_only_makes_an_eager_handler_run_sooner(transactional_db, organis
     assert get_letters(organisation) == "ab"
 
 
+def test_eager_handler_catches_up_on_events_whose_signal_was_lost(
+    transactional_db, organisation, register, monkeypatch
+):
+    register(append_letter, is_eager=True)
+    with monkeypatch.context() as patch:
+        patch.setattr(audit_log, "_send_signal_on_commit", lambda event: None)
+        record(organisation, "ab")
+    record(organisation, "c")
+    assert get_letters(organisation) == "abc"
+
+
 def test_crash_in_a_handler_undoes_its_work_and_keeps_the_event(organisation, register):
     def crash(event):
         append_letter(event)

@@ -22,7 +22,9 @@ from apps.webhooks import lifecycle, sending, worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from rollback_portal.sdk import http_client
 from tests.adapters.support.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes
+from tests.benchmarks.helpers import wait_until
 from tests.deployments.factories import EnvironmentFactory
+from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
 from tests.webhooks.support.receiver import declare, deliver_webhooks, retry_now
 
 
@@ -51,6 +53,13 @@ def test_event_that_commits_after_a_newer_one_is_sent(transactional_db, subscrib
         assert start_thread(deliver_webhooks, name="deliver").result(20) == 1
 
     assert receiver.receive_types() == ["incident.declared", "incident.reopened"]
+
+
+def test_event_is_delivered_once_without_a_poll(transactional_db, receiver, environment):
+    with woken_workers(2):
+        declare(environment, "Woken")
+        wait_until(WebhookDelivery.objects.exclude(delivered_at=None).exists, TIMEOUT_SECONDS)
+    assert WebhookDelivery.objects.get().attempts == 1
 
 
 def test_backlog_is_queued_in_batches(receiver, environment, monkeypatch):

@@ -5,6 +5,7 @@ Emails are neither changed nor resent.
 
 from __future__ import annotations
 
+from apps.chat.live_messages import REFRESH_REQUESTED
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import database_now
 from apps.incidents.events import MERGED, SEVERITY_CHANGED, TITLE_CORRECTED
@@ -47,10 +48,11 @@ def apply_update_correction(event: Event) -> int:
                 kind=LiveMessageKind.INCIDENT,
                 defaults={"content_hash": "", "next_check_at": database_now()},
             )
+            REFRESH_REQUESTED.notify()
     return changed_count
 
 
-@event_handler("tell pagers of changes", SEVERITY_CHANGED, TITLE_CORRECTED, MERGED, eager=True)
+@event_handler("tell pagers of changes", SEVERITY_CHANGED, TITLE_CORRECTED, MERGED)
 def notify_pagers_of_change(event: Event) -> int:
     """Tell the paging services that received an incident's alerts that it was renamed, reassessed or merged.
 

@@ -45,6 +45,7 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.status_pages.models import RouteTiming
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event, Visibility
 from rollback_portal.text import join_names
 
@@ -102,7 +103,9 @@ def get_stopped_groups() -> QuerySet[RollbackGroup]:
     return RollbackGroup.objects.unfinished().filter(state=RollbackState.NEEDS_OPERATOR)
 
 
-@periodic_task("notify about stopped runs", interval_seconds=2, due=[get_stopped_runs, get_stopped_groups])
+@periodic_task(
+    "notify about stopped runs", interval_seconds=2, due=[get_stopped_runs, get_stopped_groups], wake_on=EVENT_RECORDED
+)
 def notify_operators(now: datetime | None = None) -> int:
     """Send the notifications that are due for rollbacks that need an operator. Return the number handled."""
     runs = get_stopped_runs().select_related(*RELATED_FIELDS)

@@ -8,12 +8,11 @@ from uuid import UUID
 
 from django.conf import settings
 from django.core.signing import BadSignature, Signer
-from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope, get_visibility
-from apps.core.clock import database_now
+from apps.core.clock import clock_timestamp, database_now
 from apps.core.exceptions import NotFoundError
 from apps.core.ids import new_id
 from apps.notifications.models import Device, Notification, PersonalChannel
@@ -24,6 +23,7 @@ from apps.notifications.outbox import (
     fit_subject,
     list_scope_ids,
     sanitise_body,
+    wake_delivery,
 )
 from apps.providers.models import Connection
 
@@ -87,22 +87,23 @@ def enqueue_for_person(
             connection, text, deduplication_key=personal_key, scopes=scopes, subject=subject, **notification_fields
         )
 
-    with transaction.atomic():
-        _, created = Notification.objects.get_or_create(
-            organisation_id=person.organisation_id,
-            deduplication_key=deduplication_key,
-            person=person,
-            delivery_channel=channel,
-            device=device,
-            connection=None,
-            defaults={
-                **notification_fields,
-                "scope_ids": list_scope_ids(scopes),
-                "text": sanitise_body(text),
-                "subject": subject,
-                "next_attempt_at": database_now(),
-            },
-        )
+    notification, created = Notification.objects.get_or_create(
+        organisation_id=person.organisation_id,
+        deduplication_key=deduplication_key,
+        person=person,
+        delivery_channel=channel,
+        device=device,
+        connection=None,
+        defaults={
+            **notification_fields,
+            "scope_ids": list_scope_ids(scopes),
+            "text": sanitise_body(text),
+            "subject": subject,
+            "next_attempt_at": clock_timestamp(),
+        },
+    )
+    if created:
+        wake_delivery(notification)
     return int(created)
 
 

@@ -23,11 +23,13 @@ from apps.accounts.models import Person
 from apps.core.email_layout import render_email
 from apps.core.leases import Lease, claim, process_due
 from apps.core.periodic_tasks import periodic_task
+from apps.core.wakeups import Channel, Topic
 from apps.people.users import invite_links
 
 log = logging.getLogger("apps.accounts")
 BATCH_SIZE = 20
 RETRY_DELAY = timedelta(minutes=10)
+INVITATION_QUEUED = Topic(Channel.QUEUES, "invitations")
 
 
 def build_password_link(person: Person) -> str:
@@ -117,13 +119,14 @@ def send_on_commit(person: Person) -> None:
 def enqueue(people: Sequence[Person]) -> None:
     """Queue invitations for the workers, which send them one by one after the transaction commits."""
     Person.objects.filter(pk__in=[person.pk for person in people]).update(invitation_due_at=Now())
+    INVITATION_QUEUED.notify()
 
 
 def get_due_invitees() -> QuerySet[Person]:
     return Person.objects.filter(invitation_due_at__lte=Now())
 
 
-@periodic_task("send bulk invitations", interval_seconds=5, due=[get_due_invitees])
+@periodic_task("send bulk invitations", interval_seconds=5, due=[get_due_invitees], wake_on=INVITATION_QUEUED)
 def send_due() -> int:
     """Send a batch of due invitations and return how many were handled. Failures are retried.
 

@@ -15,11 +15,11 @@ from django.db.models import Q
 from apps.core.clock import clock_timestamp
 from apps.core.database_errors import log_database_error
 from apps.core.ids import new_id
+from apps.core.wakeups import Channel, Topic, listener
 from apps.providers import encryption, runner_environments
 from apps.providers.models import Connection, JobState, Runner, RunnerJob, RunnerState
 from apps.providers.runners import attempts, jobs
 from apps.providers.runners.job_waiter import DATABASE_ERROR_MESSAGE, JobWaiter, borrow_connection
-from apps.providers.runners.wakeups import listener
 from rollback_portal.sdk.runners import (
     MAX_JOB_SECONDS,
     Job,
@@ -81,7 +81,7 @@ class DatabaseChannel:
         # Not saved yet, so that the subscription to its ID starts before the runner can change the row.
         row = RunnerJob(id=new_id(), attempt_id=attempt_id)
         row_changed = threading.Event()
-        with listener.subscribe(row.pk, row_changed.set):
+        with listener.subscribe(Topic(Channel.RUNNER_JOBS, str(row.pk)), row_changed.set):
             try:
                 with borrow_connection():
                     self._enqueue(row, replace(job, timeout_seconds=limits.run_seconds))

@@ -1,6 +1,6 @@
 """The state transitions of runner jobs. Each is one conditional UPDATE, so that of two racing ones only one applies.
 
-A trigger announces every change on a NOTIFY channel; see `wakeups`.
+A trigger announces every change on a NOTIFY channel; see `apps.core.wakeups`.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from django.http import JsonResponse
 from django.http.response import HttpResponseBase
 
 from apps.core.database_errors import log_database_error
-from apps.providers.runners.wakeups import listener
+from apps.core.wakeups import Channel, Topic, listener
 from apps.timeline.live import build_unbuffered_response
 
 logger = logging.getLogger(__name__)
@@ -55,7 +55,7 @@ async def _stream_body(row_id: UUID, get_body: BodySource, wait_seconds: float) 
             loop.call_soon_threadsafe(changed.set)
 
     body = None
-    with listener.subscribe(row_id, notify_from_listener_thread):
+    with listener.subscribe(Topic(Channel.RUNNER_JOBS, str(row_id)), notify_from_listener_thread):
         while True:
             changed.clear()
             remaining_seconds = deadline - time.monotonic()

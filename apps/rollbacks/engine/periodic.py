@@ -1,7 +1,8 @@
 """Runs a worker's periodic tasks, each in its own thread so that a slow task delays no other.
 
 One more thread evaluates the due conditions, in one statement for all tasks with the same interval. A task is skipped
-only on a negative result: if the check fails or is late, the task runs.
+only on a negative result: if the check fails or is late, the task runs. A task that is woken evaluates its own
+conditions, without waiting for that thread.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from django.db import DatabaseError, connections
 
 from apps.core.database_errors import log_database_error
 from apps.core.periodic_tasks import PeriodicTask
+from apps.core.task_isolation import interruptible_by
+from apps.core.wakeups import Topic, listener
 from apps.rollbacks.engine.due_query import DueQuery
 
 logger = logging.getLogger(__name__)
@@ -34,6 +37,15 @@ class TaskRunner:
         self.stopping = stopping
         self.checked = threading.Event()
         self.is_due = True
+        self.was_woken = False
+        self.interrupt = threading.Event()
+        self.due_query = DueQuery([task.due_conditions])
+
+    def wake(self) -> None:
+        """Look for work now. A running task looks while it waits for outside calls, and again after it returns."""
+        self.was_woken = True
+        self.interrupt.set()
+        self.checked.set()
 
     def report_check(self, is_due: bool) -> None:
         """Hand over the result of the due conditions. It is discarded if the task is running."""
@@ -42,7 +54,11 @@ class TaskRunner:
 
     def run(self) -> None:
         """Call the task repeatedly until the worker stops."""
-        if self.task.due_conditions:
+        if self.task.wake_on:
+            with listener.subscribe(self.task.wake_on, self.wake), interruptible_by(self.interrupt):
+                self.wake()  # for work that was queued before the subscription
+                self._run_when_due()
+        elif self.task.due_conditions:
             self._run_when_due()
         else:
             self._run_at_interval()
@@ -58,15 +74,19 @@ class TaskRunner:
         return self.task.interval_seconds
 
     def _run_when_due(self) -> None:
-        """Call the task whenever the DueCheck thread finds that it may have work, or fails to answer in time."""
+        """Call the task whenever a check finds that it may have work, or the DueCheck thread is late."""
         next_idle_run_at = self._get_next_idle_run_time()
         while not self.stopping.is_set():
             # DueCheck stores its result in `self.is_due`, then sets the `checked` event.
-            check_arrived = self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
+            check_arrived = self.was_woken or self.checked.wait(self.task.interval_seconds + MAX_CHECK_DELAY_SECONDS)
+            if self.task.wake_on and self.was_woken:
+                is_due = self._check_after_wake_up(self.task.wake_on)
+            else:
+                is_due = self.is_due
             if self.stopping.is_set():
                 return
             has_failures = bool(self.task.tracker.failures)
-            may_have_work = self.is_due or has_failures or not check_arrived
+            may_have_work = is_due or has_failures or not check_arrived
             # As a safety net, most tasks also run occasionally when they do not appear to be due.
             needs_idle_run = time.monotonic() >= next_idle_run_at
             if may_have_work or needs_idle_run:
@@ -75,6 +95,15 @@ class TaskRunner:
                     logger.warning("Periodic task “%s” found work that its due conditions missed.", self.task.name)
                 next_idle_run_at = self._get_next_idle_run_time()
             self.checked.clear()
+
+    def _check_after_wake_up(self, topic: Topic) -> bool:
+        """Wait for the topic's delay, and return whether the task may have work."""
+        if self.stopping.wait(topic.delay_seconds):
+            return False
+        self.was_woken = False  # before the query, so that a later wake-up causes another one
+        (is_due,) = _evaluate(self.due_query)
+        connections.close_all()
+        return is_due
 
     def _get_next_idle_run_time(self) -> float:
         """Return when the task must run again at the latest. Jitter keeps tasks from all connecting at once."""
@@ -108,19 +137,22 @@ class DueCheck:
         self.next_at = 0.0
 
     def run(self) -> None:
-        """Evaluate the conditions and report to each task. After an error, every task counts as due."""
+        """Evaluate the conditions and report to each task."""
         self.next_at = time.monotonic() + self.interval_seconds
-        results = (True,) * len(self.runners)
-        try:
-            results = self.query.execute()
-        except DatabaseError as error:
-            log_database_error(logger, error, "Checking for due periodic tasks")
-            connections.close_all()
-        except Exception:
-            logger.exception("Could not check for due periodic tasks; running all of them.")
-            connections.close_all()
-        for runner, is_due in zip(self.runners, results, strict=True):
+        for runner, is_due in zip(self.runners, _evaluate(self.query), strict=True):
             runner.report_check(is_due)
+
+
+def _evaluate(query: DueQuery) -> tuple[bool, ...]:
+    """Return whether each task is due. After an error, every task counts as due."""
+    try:
+        return query.execute()
+    except DatabaseError as error:
+        log_database_error(logger, error, "Checking for due periodic tasks")
+    except Exception:
+        logger.exception("Could not check for due periodic tasks; running all of them.")
+    connections.close_all()
+    return (True,) * len(query.condition_groups)
 
 
 def build_threads(tasks: Sequence[PeriodicTask], stopping: threading.Event) -> list[threading.Thread]:

@@ -81,18 +81,18 @@ def _get_event_kind(notification: Notification) -> str:
     return kinds_by_prefix.get(notification.deduplication_key.partition(":")[0], "")
 
 
-def _advance_then_handle(handler: consumers.EventHandler, organisation_id: UUID, *, wait: bool) -> int | None:
+def _advance_then_handle(handler: consumers.EventHandler, organisation_id: UUID, *, wait: bool) -> list[Event]:
     """Commit the cursor in a transaction of its own, before the handler's."""
     cursors = EventCursor.objects.filter(organisation=organisation_id, handler=handler.name)
     with transaction.atomic():
         cursor = cursors.select_for_update().get()
         event = Event.objects.after(cursor.seq).filter(organisation=organisation_id, kind__in=handler.kinds).first()
         if event is None:
-            return None
+            return []
         cursors.update(seq=event.committed_seq)
     with transaction.atomic():
         handler.function([event])
-    return event.committed_seq
+    return [event]
 
 
 def _claim_as_delivered(claim: Callable[..., Any], candidate: destinations.Candidate) -> Any:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import logging
 import re
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Any
 
 import pytest
@@ -22,6 +20,7 @@ from apps.rollbacks.engine import loop, periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from tests.accounts.factories import OrganisationFactory
 from tests.faults.scenario_helpers import CHAT_STEP, build_playbook
+from tests.periodic_tasks import running
 
 CONDITIONAL_TASKS = [task for task in list_periodic_tasks() if task.due_conditions]
 INTERVAL_SECONDS, TIMEOUT_SECONDS = 0.01, 20
@@ -31,20 +30,6 @@ IMPLIED_TABLES = {
     "expire approval requests": {"approvals_rung"},
     "check readiness": {"deployments_environmentconnection"},
 }
-
-
-@contextmanager
-def running(*tasks: PeriodicTask) -> Iterator[None]:
-    stopping = threading.Event()
-    threads = periodic.build_threads(tasks, stopping)
-    for thread in threads:
-        thread.start()
-    try:
-        yield
-    finally:
-        stopping.set()
-        for thread in threads:
-            thread.join(TIMEOUT_SECONDS)
 
 
 class CountingTask:

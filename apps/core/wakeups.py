@@ -1,6 +1,6 @@
-"""Wakes the threads and long polls that wait for a runner or a job, with one LISTEN connection per process.
+"""Wakes periodic tasks, threads and long polls through Postgres NOTIFY, with one LISTEN connection per process.
 
-A notification carries only the ID of a runner or a job. Waiters also poll slowly, so a lost one only delays them.
+A wake-up carries no work. Every subscriber also polls, so a lost one only delays it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from uuid import UUID
+from dataclasses import dataclass
+from enum import StrEnum
 
 import psycopg
 from django.conf import settings
@@ -24,27 +25,52 @@ KEEPALIVE_SECONDS = 10.0  # between checks that the connection is alive and stil
 RECONNECT_SECONDS = 1.0
 
 
+class Channel(StrEnum):
+    """The NOTIFY channels to which the listener subscribes."""
+
+    QUEUES = "queues"  # the payload names a queue
+    RUNNER_JOBS = "runner_jobs"  # sent by triggers, with the ID of a runner or a job
+    AUDIT_LOG = "timeline"  # sent by a trigger, with the ID of an organisation
+
+
+@dataclass(frozen=True)
+class Topic:
+    """The notifications on a channel that have this payload or, without one, all of them.
+
+    A periodic task waits `delay_seconds` after a wake-up, so that one call handles a burst of them.
+    """
+
+    channel: Channel
+    payload: str = ""
+    delay_seconds: float = 0.0
+
+    def notify(self) -> None:
+        """Wake the subscribers in all processes when the current transaction commits. Postgres merges duplicates."""
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT pg_notify(%s, %s)", [self.channel.value, self.payload])
+
+
 class Listener:
     """Calls subscribers from a thread that runs only while there are any."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._callbacks: dict[str, list[Callable[[], object]]] = {}
+        self._callbacks: dict[tuple[str, str], list[Callable[[], object]]] = {}
         self._thread: threading.Thread | None = None
         self._was_used = False
 
     @contextmanager
-    def subscribe(self, row_id: UUID, callback: Callable[[], object]) -> Iterator[None]:
-        """Call `callback`, which must not block, whenever the database row may have changed.
+    def subscribe(self, topic: Topic, callback: Callable[[], object]) -> Iterator[None]:
+        """Call `callback`, which must not block, whenever the topic may have been notified.
 
-        Read the row only after subscribing, so that no change is missed.
+        Read the database only after subscribing, so that no change is missed.
         """
-        key = str(row_id)
+        key = (topic.channel.value, topic.payload)
         with self._lock:
             self._callbacks.setdefault(key, []).append(callback)
             self._was_used = True  # keeps the listener thread alive through its next idle check
             if self._thread is None or not self._thread.is_alive():
-                self._thread = threading.Thread(target=self._run, name="runner-listener", daemon=True)
+                self._thread = threading.Thread(target=self._run, name="wake-up listener", daemon=True)
                 self._thread.start()
         try:
             yield
@@ -54,12 +80,15 @@ class Listener:
                 if not self._callbacks[key]:
                     del self._callbacks[key]
 
-    def wake(self, key: str | None = None) -> None:
-        """Call the subscribers of one row, or all of them."""
+    def wake(self, notification: psycopg.Notify | None = None) -> None:
+        """Call the subscribers of one notification, or all of them."""
         with self._lock:
-            keys = list(self._callbacks) if key is None else [key]
-            for subscribed_key in keys:
-                for callback in self._callbacks.get(subscribed_key, ()):
+            if notification is None:
+                keys = set(self._callbacks)
+            else:
+                keys = {(notification.channel, notification.payload), (notification.channel, "")}
+            for key in keys:
+                for callback in self._callbacks.get(key, ()):
                     callback()
 
     def _run(self) -> None:
@@ -70,7 +99,7 @@ class Listener:
                 self._listen()
                 is_stopped = True
             except (psycopg.Error, OSError) as error:
-                log_database_error(logger, error, "Listening for runner jobs")
+                log_database_error(logger, error, "Listening for wake-ups")
                 time.sleep(RECONNECT_SECONDS)
                 is_stopped = self._stop_if_idle()
 
@@ -83,11 +112,12 @@ class Listener:
             connect_timeout=5,
             tcp_user_timeout=10_000,
         ) as listen_connection:
-            listen_connection.execute("LISTEN runner_jobs")
+            for channel in Channel:
+                listen_connection.execute(f"LISTEN {channel}")
             self.wake()  # catch up on missed notifications
             while not self._stop_if_idle():
                 for notification in listen_connection.notifies(timeout=KEEPALIVE_SECONDS):
-                    self.wake(notification.payload)
+                    self.wake(notification)
                 listen_connection.execute("SELECT 1")  # raises if the connection has died
 
     def _stop_if_idle(self) -> bool:
