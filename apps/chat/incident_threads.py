@@ -23,7 +23,7 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 
-@event_handler("start incident threads", incidents.DECLARED, incidents.REOPENED, ENVIRONMENT_CHANGED, eager=True)
+@event_handler("start incident threads", incidents.DECLARED, incidents.REOPENED, ENVIRONMENT_CHANGED)
 def start_threads(event: Event) -> None:
     """Start the thread of an incident that opened, or of those in an environment that may have gained a chat."""
     active = Incident.objects.active()
@@ -71,13 +71,12 @@ def start_threads(event: Event) -> None:
     incidents.MERGED,
     UPDATE_POSTED,
     UPDATE_CORRECTED,
-    eager=True,
 )
 def refresh_cards(event: Event) -> None:
     schedule_refresh(event)
 
 
-@event_handler("announce merged incidents", incidents.MERGED, eager=True)
+@event_handler("announce merged incidents", incidents.MERGED)
 def announce_merge(event: Event) -> None:
     """Announce the merge in the internal chats in which the duplicate's status card was posted."""
     assert event.incident is not None
@@ -87,7 +86,7 @@ def announce_merge(event: Event) -> None:
             _post(chat, event, event.incident)
 
 
-@event_handler("mention channels after a severity change", incidents.SEVERITY_CHANGED, eager=True)
+@event_handler("mention channels after a severity change", incidents.SEVERITY_CHANGED)
 def mention_channel(event: Event) -> None:
     """Post a new message to mention the channel after a severity increase, since an edit notifies no one."""
     chat = find_connection(CHAT_ROLE, event.incident, event.organisation_id)
@@ -95,6 +94,9 @@ def mention_channel(event: Event) -> None:
         return
     change = incidents.SeverityChangeDetails.parse(event.details)
     mentions = get_channel_mentions(change.after, event.organisation_id)
+    was_lowered_since = event.incident.severity > change.after  # P0 is most severe
+    if was_lowered_since and mentions != get_channel_mentions(event.incident.severity, event.organisation_id):
+        return
     if mentions and mentions != get_channel_mentions(change.before, event.organisation_id):
         _post(chat, event, event.incident, mentions)
 

@@ -11,7 +11,7 @@ from typing import NamedTuple, Unpack
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 from django.urls import reverse
 
@@ -103,7 +103,6 @@ def _page_on_call(event: Event, request: ApprovalRequest, text: str) -> int:
     events.CONTROL_CHANGED,
     RESERVATION_REQUESTED,
     DEACTIVATION_FAILED,
-    eager=True,
 )
 def notify_of_event(event: Event) -> int:
     """Post an event in chat and notify the people it names on all their channels. Return the number queued.
@@ -115,8 +114,8 @@ def notify_of_event(event: Event) -> int:
     link = RecipientDetails.parse(event.details).url or default_link
     subject = _get_event_subject(event)
     is_overdue = event.kind in OVERDUE_EVENT_KINDS
-    if is_overdue and isinstance(subject, ApprovalRequest) and subject.state != ApprovalState.OPEN:
-        return 0  # it was decided meanwhile
+    if _is_obsolete(event, subject):
+        return 0
     summary, deduplication_key = _describe_event(event, subject)
     absolute_link = link if link.startswith("http") else settings.BASE_URL + link
     text = f"{summary}\n{absolute_link}"
@@ -158,6 +157,18 @@ def notify_of_event(event: Event) -> int:
         **related,
     )
     return queued_count
+
+
+def _is_obsolete(event: Event, subject: ApprovalRequest | Reservation | None) -> bool:
+    """Return whether what the event asks for has been done since."""
+    if subject is None:
+        return False
+    if isinstance(subject, Reservation):
+        return subject.released_at is not None
+    if event.kind == events.ACKNOWLEDGEMENT_OVERDUE.name:
+        acknowledged = subject.pending_acknowledgements.exclude(acknowledged_at=None)
+        return acknowledged.filter(Q(person=RecipientDetails.parse(event.details).person_id)).exists()
+    return event.kind in OVERDUE_EVENT_KINDS and subject.state != ApprovalState.OPEN
 
 
 def post_and_mention(
@@ -248,6 +259,11 @@ def _list_recipients(event: Event, subject: ApprovalRequest | Reservation | None
     recipients = list(people.select_related("user", "organisation"))
     if event.kind == events.OVERDUE.name and isinstance(subject, ApprovalRequest):
         recipients += get_pending_approvers(subject)
+    if event.kind == events.ACKNOWLEDGEMENT_REQUIRED.name and isinstance(subject, ApprovalRequest):
+        acknowledged_ids = subject.pending_acknowledgements.exclude(acknowledged_at=None).values_list(
+            "person", flat=True
+        )
+        recipients = [person for person in recipients if person.pk not in acknowledged_ids]
     return list(dict.fromkeys(recipients))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 import pytest
@@ -21,7 +21,6 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.consumers import HANDLERS
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -44,15 +43,6 @@ steps:
     with: {text: "Rollback of {release.version} due to {incident.title}."}
     on_failure: continue
 """
-NOTIFICATION_TEST_MODULES = frozenset(
-    {
-        "test_run_notifications",
-        "test_group_communications",
-        "test_follow_up_checks",
-        "test_approval_page",
-        "test_public_updates_and_checks",
-    }
-)
 ONLY_HOSTING = """
 version: 1
 slug: only-hosting
@@ -146,14 +136,6 @@ class Scenario:
         raise AssertionError(
             f"still {rollback.state} after {seconds} s: {[(step.state, step.message) for step in rollback.steps.all()]}"
         )
-
-
-@pytest.fixture(autouse=True)
-def _disable_notifications(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Disable notifications except in modules that test them; they took a seventh of the test time."""
-    if request.module.__name__.rpartition(".")[2] not in NOTIFICATION_TEST_MODULES:
-        for name in ("announce approval requests", "refresh chat cards", "start incident threads"):
-            monkeypatch.setitem(HANDLERS, name, replace(HANDLERS[name], is_eager=False))
 
 
 @pytest.fixture

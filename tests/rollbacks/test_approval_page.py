@@ -14,6 +14,7 @@ from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.planning.formatting import list_exit_options
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.communications.support.worker import deliver_messages
@@ -64,6 +65,7 @@ def test_approval_is_recorded_without_live_worker(scenario: Scenario, pending_ro
 
 
 def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rollback: Rollback) -> None:
+    consume_events()
     Notification.objects.all().delete()
     browser, path = sign_in(scenario.rae), f"/rollbacks/{pending_rollback.pk}/"
     assert 'form="ask-again"' in browser.get(path).content.decode()
@@ -72,6 +74,7 @@ def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rol
     assert browser.post(reminders_url, {"slot_position": "1"})["Location"] == path
     event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.approval_request_id))
     assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
+    consume_events()
     reminders = Notification.objects.filter(
         deduplication_key=f"asked-again:{event.pk}", text__contains="Waiting for Founder to approve or reject by"
     )

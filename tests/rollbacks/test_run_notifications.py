@@ -8,9 +8,11 @@ from typing import Any
 from django.core import mail
 from django.utils import timezone
 
+from apps.approvals.requests.ballot import Ballot
 from apps.chat.models import ChatGroup
 from apps.communications.runs import stopped_runs
 from apps.deployments.models import EnvironmentConnection
+from apps.incidents.lifecycle import resolve
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks import lifecycle
@@ -104,6 +106,16 @@ def test_chat_is_notified_of_run_start_and_end(scenario: Scenario) -> None:
     scenario.run(rollback)
     consume_events()
     assert "the deploy gate refuses everything except v2.30.4" in list_chat_messages("ended:")[0]
+
+
+def test_approver_who_rejects_before_the_announcement_hears_of_the_resolution(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    lifecycle.vote_on_run(rollback, Ballot("reject", rollback.plan_hash, note="Fix forward"), by=scenario.ava)
+    resolve(scenario.incident, by=scenario.rae)
+    consume_events()
+    (notification,) = Notification.objects.exclude(person=None)
+    assert notification.person == scenario.ava
+    assert notification.deduplication_key.startswith("incident-outcome:")
 
 
 def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -> None:

@@ -16,7 +16,7 @@ from django.db import connection, transaction
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment, Service
-from apps.incidents.events import SEVERITY_CHANGED
+from apps.incidents.events import IDENTIFIED
 from apps.incidents.models import Incident
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -161,7 +161,7 @@ def force_state(incident: Incident, state: str, *, audited: bool) -> None:
     """Set an incident's state, bypassing application checks, with or without an audit event."""
     Incident.objects.filter(pk=incident.pk).update(state=state)
     if audited:
-        record_event(SEVERITY_CHANGED, incident, by=SYSTEM, incident=incident, before="x", after="x", because="")
+        record_event(IDENTIFIED, incident, by=SYSTEM, incident=incident)
 
 
 def test_event_from_another_transaction_does_not_cover_a_change(

@@ -9,7 +9,7 @@ import pytest
 from apps.rollbacks.models import Rollback
 from tests.accounts.conftest import sign_in
 from tests.html import compact_html
-from tests.rollbacks.conftest import Scenario, _disable_notifications, scenario  # noqa: F401 - fixtures
+from tests.rollbacks.conftest import Scenario, scenario  # noqa: F401 - fixtures
 from tests.rollbacks.faulty_runs import cancel
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import CACHE, DEPLOY, FAILING_CHECK, FLAG_NAMES, FLAGS, logged_loss, start

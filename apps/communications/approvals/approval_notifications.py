@@ -43,7 +43,7 @@ from rollback_portal.text import join_names
 MAX_NAMES_LISTED = 5  # above this, show a count
 
 
-@event_handler("announce approval requests", events.APPROVAL_REQUESTED, eager=True)
+@event_handler("announce approval requests", events.APPROVAL_REQUESTED)
 def announce_request(event: Event) -> None:
     notify_approvers(_get_request(event))
 
@@ -142,7 +142,7 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
     return recipient_ids
 
 
-@event_handler("send approval reminders", events.REMINDER_SENT, eager=True)
+@event_handler("send approval reminders", events.REMINDER_SENT)
 def remind_approvers(event: Event) -> int:
     """Remind pending approvers in chat and individually, and return the number of notifications queued."""
     approval_request = _get_request(event)

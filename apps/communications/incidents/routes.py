@@ -104,7 +104,7 @@ def _should_send_now(route: Route, update: Update) -> bool:
     return route.timing == RouteTiming.AT_ONCE
 
 
-@event_handler("send updates to waiting rules", IDENTIFIED, RECOVERY_STARTED, CLIENTS_MARKED, eager=True)
+@event_handler("send updates to waiting rules", IDENTIFIED, RECOVERY_STARTED, CLIENTS_MARKED)
 def send_to_newly_due_routes(event: Event) -> int:
     """Send the latest external update to the notification rules (routes) that were waiting.
 

@@ -9,6 +9,7 @@ from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope, Visibility, get_internal_visibility, get_scope
+from apps.approvals.models import Vote
 from apps.communications.releases.failed_verifications import build_notice_filter
 from apps.deployments.models import Deployment
 from apps.detection.events import ALARM_REVIEWED
@@ -44,10 +45,10 @@ def send_outcome(
     deduplication_key: str,
     link_url: str,
 ) -> None:
-    """Notify the runs' requester, the commander, and everyone who was told of the incident or the failed release."""
+    """Notify the runs' requester, the commander, and everyone who knows of the incident or the failed release."""
     incident = runs[0].incident.merged_into or runs[0].incident
     notifications = _get_problem_notifications(incident, [run.previous for run in runs])
-    involved = Q(pk__in=notifications.values("person")) | Q(pk__in=[runs[0].requester_id, incident.commander_id])
+    involved = _build_informed_filter(incident, notifications) | Q(pk__in=[runs[0].requester_id, incident.commander_id])
     scopes = [get_scope(run) for run in runs]
     _send(
         Person.objects.filter(involved),
@@ -78,7 +79,8 @@ def announce_incident_outcome(event: Event) -> None:
     reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
     if reopenings:
         outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
-    people = Person.objects.filter(pk__in=notifications.values("person")).exclude(pk__in=outcomes.values("person"))
+    informed = Person.objects.filter(_build_informed_filter(incident, notifications))
+    people = informed.exclude(pk__in=outcomes.values("person"))
 
     label = "Resolved" if incident.resolved_at else "False positive"
     text = f"{incident.reference}: {incident.title}\n{event.text.rstrip('.')}."
@@ -108,6 +110,12 @@ def _get_problem_notifications(incident: Incident, deployments: Sequence[Deploym
         is_about_problem |= build_notice_filter(deployment)
     personal = Notification.objects.filter(organisation=incident.organisation_id, person__isnull=False)
     return personal.filter(is_about_problem).exclude(state="given_up")
+
+
+def _build_informed_filter(incident: Incident, notifications: QuerySet[Notification]) -> Q:
+    """Match the recipients and the incident's voters, since someone who votes before the announcement gets none."""
+    votes = Vote.all_objects.filter(build_incident_filter(incident.pk, "approval_request__incident"))
+    return Q(pk__in=notifications.values("person")) | Q(pk__in=votes.values("person"))
 
 
 def _send(

@@ -92,6 +92,7 @@ def test_each_approver_of_any_member_is_notified_once(fleet: Fleet, chat: Connec
 
     group.joint_approval.requests.update(due_at=timezone.now())
     expiry.process_deadlines()
+    consume_events()
     assert count_by_recipient("joint:") == everyone_once
     assert all(group.title in notification.text for notification in get_notifications("joint:"))
 
@@ -107,6 +108,7 @@ def test_lapsed_approval_sends_one_reminder(fleet: Fleet, chat: Connection) -> N
 def test_messages_omit_environments_that_the_reader_may_not_see(fleet: Fleet, chat: Connection) -> None:
     regional_chat = add_chat(fleet, fleet.eu)
     group = fleet.propose()
+    consume_events()
     message = ApprovalMessage(group_progress.list_decided_together(get_member(group, fleet.eu).approval_request))
     restricted_text = message.render(Visibility(environments=frozenset({fleet.eu.pk})))
     for text in (restricted_text, build_card(regional_chat).text):
@@ -117,6 +119,7 @@ def test_messages_omit_environments_that_the_reader_may_not_see(fleet: Fleet, ch
 
 def test_chat_button_decides_the_whole_group(fleet: Fleet, chat: Connection, monkeypatch: Any) -> None:
     group = fleet.propose()
+    consume_events()
     monkeypatch.setattr(buttons, "affects_production", lambda request: request.environment == fleet.us)
     assert [button.action for button in build_card(chat).buttons] == [buttons.READ]
     monkeypatch.setattr(buttons, "affects_production", lambda request: False)
@@ -132,7 +135,9 @@ def test_chat_button_decides_the_whole_group(fleet: Fleet, chat: Connection, mon
 
 
 def test_successful_group_is_announced_and_reported_once(fleet: Fleet, chat: Connection) -> None:
-    group = fleet.approve(fleet.propose())
+    group = fleet.propose()
+    consume_events()
+    group = fleet.approve(group)
     assert get_gauges()["portal_rollbacks", "queued"] == 1
     group = fleet.run(group)
     consume_events()
