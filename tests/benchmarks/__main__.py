@@ -27,7 +27,7 @@ def _run_approval(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import approval
 
-    print(approval.format_table(approval.measure(stack, args.rollbacks or 40)))
+    print(approval.format_table(approval.measure(stack, args.rollbacks or 200)))
 
 
 def _run_freeze(stack: BenchmarkStack, args: Args) -> None:
@@ -94,7 +94,7 @@ def _run_paging(stack: BenchmarkStack, args: Args) -> None:
     _set_up_django()
     from tests.benchmarks import paging
 
-    print(paging.format_table(paging.measure(stack, args.rounds or 3, args.pages)))
+    print(paging.format_table(paging.measure(stack, args.rounds or 3, args.pages, args.poll_seconds)))
 
 
 def _run_catalogue(stack: BenchmarkStack, args: Args) -> None:
@@ -137,6 +137,7 @@ def main() -> None:
     parser.add_argument("--steps", type=int, help="steps per rollback")
     parser.add_argument("--rounds", type=int, help="repetitions, in the benchmarks that have rounds")
     parser.add_argument("--pages", type=int, default=8, help="`paging`: pages per round and condition")
+    parser.add_argument("--poll-seconds", type=float, default=2, help="`paging`: the interval of the worker's polls")
     parser.add_argument("--rollbacks", type=int, help="number of rollbacks")
     parser.add_argument("--readers", type=int, default=1000, help="`crowd`: number of concurrent readers")
     parser.add_argument(

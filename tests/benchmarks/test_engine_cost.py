@@ -12,8 +12,8 @@ from django.db import connections
 from apps.playbooks.definition import catalogue
 from apps.providers import registry
 from apps.rollbacks.engine import loop
-from apps.rollbacks.engine.worker import Poller
-from tests.benchmarks import hundred, noop
+from apps.rollbacks.engine.worker import Poller, list_due_run_ids
+from tests.benchmarks import approval, hundred, noop
 from tests.benchmarks.cost import QueryProfiler
 from tests.benchmarks.world import Team
 
@@ -56,6 +56,14 @@ def test_commits_and_statements_per_step_are_constant(team: Team) -> None:
     statements = (long.statements.total() - short.statements.total()) / extra_steps
     assert commits == COMMITS_PER_STEP
     assert statements == STATEMENTS_PER_STEP
+
+
+def test_last_approval_stays_within_its_statements_and_commits(team: Team) -> None:
+    rollback = team.propose(team.playbook(1))
+    cost = approval.profile_approval(team, rollback)
+    assert rollback.pk in list_due_run_ids()
+    assert cost.statements.total() <= approval.MAX_STATEMENTS
+    assert 1 <= cost.commits.total() <= approval.MAX_COMMITS
 
 
 def test_concurrent_rollbacks_succeed_without_losing_leases(team: Team, settings: Any) -> None:
