@@ -13,7 +13,7 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
-from apps.core.editing.forms import EditConflictError, is_restore
+from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_restore
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error
 from apps.incidents.models import Incident
@@ -105,12 +105,13 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         except ApplicationError as error:
             add_form_error(form, error)
         else:
-            messages.success(request, "Post-mortem saved.")
+            confirm_explicit_save(request, "Post-mortem saved.")
             return redirect("postmortems:postmortem", pk)
     context = {
         "incident": incident,
         "postmortem": postmortem,
         "form": form,
+        "is_restored": is_restore(request),
         "events": events,
         "missing_causes": _list_missing_causes(incident, postmortem),
         "changes": staleness.list_changes(incident, postmortem.latest_revision),
@@ -206,7 +207,7 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     form = _build_task_form(request, incident, request.POST)
     if form.is_valid() and not is_restore(request):
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
-        messages.success(
+        confirm_explicit_save(
             request, "Action item added. It is tracked with the incident's follow-ups until it is completed."
         )
         return redirect("postmortems:postmortem", pk)

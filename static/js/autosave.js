@@ -7,31 +7,38 @@
   const RETRY_MS = 5000;
   const form = document.querySelector("form[data-autosave]");
   const isExplicit = form?.matches("[data-explicit-save]");
+  const stateRegion = document.getElementById("save-state");
   const storagePrefix = `autosave:${form?.dataset.autosave}:`;
   const storageKey = storagePrefix + Math.random(); // one entry per page load
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const getEntries = () => [...new FormData(form)].filter(([name]) => name !== "csrfmiddlewaretoken");
   const withToken = (entries) => [...entries, ["csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value]];
-  const withStorage = (callback) => {
-    try {
-      return callback(localStorage);
-    } catch { // a private window or a full disk; the page still warns before it is left
-      return null;
-    }
-  };
+  const { withStorage } = portal;
+  const readStored = (key) => withStorage(() => JSON.parse(localStorage.getItem(key)));
+  const removeStored = (key) => withStorage(() => localStorage.removeItem(key));
+  const clearSubmitted = () => withStorage(() => sessionStorage.removeItem("autosave:submitted"));
   let isDirty = form?.dataset.explicitSave === "unsaved"; // there is input that was not sent yet
   let isRefused = false; // the server found errors or conflicts in the last input
   let unanswered = null; // the entries of the request that is in flight or failed
   let queue = Promise.resolve();
   let timer;
   let isLeaving = false;
+  let isStored = true; // false if the last write to localStorage failed
 
   const isUnsaved = () => isDirty || isRefused || unanswered;
-  const showState = (...content) => document.getElementById("save-state").replaceChildren(...content);
+  const showState = (...content) => stateRegion.replaceChildren(...content);
   const showProblem = (text, ...more) => showState(create("span", { className: "text-danger", textContent: text }), ...more);
-  const store = () => withStorage((storage) => isUnsaved()
-    ? storage.setItem(storageKey, JSON.stringify({ at: Date.now(), url: form.getAttribute("action"), unanswered, entries: getEntries() }))
-    : storage.removeItem(storageKey));
+  const describeUnsaved = () => `Not saved. ${isStored ? "Your text is kept in this browser." : "This browser cannot keep your text, so copy it before you leave."}`;
+
+  function store() {
+    if (isUnsaved()) {
+      const json = JSON.stringify({ at: Date.now(), url: form.getAttribute("action"), isExplicit, unanswered, entries: getEntries() });
+      isStored = withStorage(() => localStorage.setItem(storageKey, json)) !== null;
+      if (isExplicit) history.scrollRestoration = "manual"; // a reload must not scroll past the offer to restore
+    } else removeStored(storageKey);
+    const state = isUnsaved() ? describeUnsaved() : "";
+    if (isExplicit && stateRegion.textContent !== state) showState(state);
+  }
 
   // Returns the new base, or none if the input was refused, and the problems to show. Throws without a usable answer.
   async function post(url, entries) {
@@ -70,14 +77,14 @@
     // A redirect leads to the sign-in page. A 403 follows a new sign-in in another window, which changes the CSRF token.
     if (response?.type === "opaqueredirect" || response?.status === 403) {
       const link = create("a", { href: location.href.split("#")[0], textContent: "Sign in again" });
-      link.dataset.leave = "";
-      return showProblem("Not saved. Your text is kept in this browser. ", link);
+      if (isStored) link.dataset.leave = "";
+      return showProblem(`${describeUnsaved()} `, link);
     }
     if (response && response.status < 500 && response.status !== 429) { // refused outright, so newer input may go first
       [unanswered, isRefused] = [null, true];
       return showProblem(`Not saved. The server returned ${response.status}.`);
     }
-    showProblem("Not saved. Your text is kept in this browser. Retrying…");
+    showProblem(`${describeUnsaved()} Retrying…`);
     timer = setTimeout(save, RETRY_MS);
   }
 
@@ -106,32 +113,41 @@
   function offerRestore(key, stored) {
     const banner = create("div", { className: "banner banner-warning" });
     const addButton = (textContent, onclick) => banner.append(create("button", { type: "button", className: "button button-small", textContent, onclick }));
-    banner.append(create("p", { textContent: `This browser has changes from ${new Date(stored.at).toLocaleString()} that were not saved.` }));
+    banner.append(create("p", { textContent: `This browser has changes from ${portal.wording(new Date(stored.at), "time")} that were not saved.` }));
     addButton("Restore changes", () => restore(key, stored).catch(showFailure));
-    addButton("Discard changes", () => (localStorage.removeItem(key), banner.remove()));
-    form.before(banner);
+    addButton("Discard changes", () => (removeStored(key), banner.remove()));
+    if (form.closest("dialog")) document.querySelector(".messages").append(banner);
+    else form.before(banner);
+    if (isExplicit) banner.scrollIntoView({ block: "center" });
   }
 
   // Only the answer to the submission proves that it arrived: not a reload, a typed URL or the page after a sign-in.
   const submittedKey = withStorage(() => sessionStorage.getItem("autosave:submitted"));
   if (submittedKey) {
-    const { type, responseStatus = 200 } = performance.getEntriesByType("navigation")[0];
-    if (type === "navigate" && document.referrer && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell")) localStorage.removeItem(submittedKey);
-    sessionStorage.removeItem("autosave:submitted");
+    const { type, responseStatus = 200 } = performance.getEntriesByType("navigation")[0] ?? {};
+    const isAnswer = type === "navigate" && document.referrer && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell");
+    // An explicit save has no other copy, so the page must confirm the save or show the input again.
+    const isConfirmed = document.querySelector("[data-saved]") || (isAnswer && isDirty && submittedKey.startsWith(storagePrefix));
+    if (readStored(submittedKey)?.isExplicit ? isConfirmed : isAnswer) removeStored(submittedKey);
+    clearSubmitted();
   }
 
   if (form) {
     form.querySelector("input[autofocus]")?.select(); // a default name, ready to be typed over
-    for (const key of withStorage((storage) => Object.keys(storage)) ?? []) {
-      if (key.startsWith(storagePrefix)) offerRestore(key, JSON.parse(localStorage.getItem(key)));
+    for (const key of withStorage(() => Object.keys(localStorage)) ?? []) {
+      const stored = key.startsWith(storagePrefix) && readStored(key);
+      if (!stored?.at) continue;
+      if (isExplicit && JSON.stringify(stored.entries) === JSON.stringify(getEntries())) removeStored(key); // already shown
+      else offerRestore(key, stored);
     }
     isRefused = Boolean(document.querySelector("#save-problems [role=alert]"));
     store();
-    if (!isRefused) showState("Saves as you type");
+    if (!isRefused && !isExplicit) showState("Saves as you type");
 
     form.addEventListener("input", ({ target }) => {
       if (target.type === "search") return;
       [isDirty, isLeaving] = [true, false];
+      clearSubmitted();
       store();
       if (isExplicit) return;
       if (!unanswered) showState("Saving…");
@@ -143,7 +159,14 @@
   }
 
   if (isExplicit) {
-    form.addEventListener("submit", () => markSubmitted(storageKey));
+    form.addEventListener("submit", () => (store(), markSubmitted(storageKey)));
+    addEventListener("beforeunload", store); // another tab may have discarded the stored copy
+    form.addEventListener("change", () => form.dispatchEvent(new Event("input"))); // a picker fires only "change"
+    form.querySelector("[command=close]")?.addEventListener("click", () => {
+      form.reset();
+      isDirty = false;
+      store();
+    });
   } else if (form) {
     document.querySelector("[data-save]").hidden = true;
     addEventListener("online", save);

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from django import forms
+from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import render
 
@@ -88,6 +89,11 @@ def is_autosave(request: HttpRequest) -> bool:
 def is_restore(request: HttpRequest) -> bool:
     """Return True if the browser posts the stored input of a `data-explicit-save` form, to show it without saving."""
     return request.POST.get("operation") == "restore"
+
+
+def confirm_explicit_save(request: HttpRequest, message: str) -> None:
+    """Show a success message that also makes the browser drop its copy of a `data-explicit-save` form's input."""
+    messages.success(request, message, extra_tags="saved")
 
 
 def render_autosave(request: HttpRequest, form: MergingForm, *, url: str, is_outdated: bool) -> HttpResponse:

@@ -47,6 +47,7 @@ STYLESHEETS = (
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (
     "formatting",
+    "storage",
     "ticking",
     "relative-time",
     "count-down",
@@ -74,9 +75,9 @@ SCRIPTS = (
     "checklist",
     "print-button",
     "sent-once",
+    "pick-one",  # before autosave, which reads its value
     "autosave",
     "code-margin",
-    "pick-one",
     "search-address",
     "import-choices",
     "size-limit",
@@ -91,7 +92,7 @@ SCRIPTS = (
     "submit-on-change",
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
-ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ setTimeout(() => {{ throw error; }}); }}\n"
+ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ reportError(error); }}\n"
 
 
 @dataclass(frozen=True)
