@@ -7,8 +7,8 @@
   function saveDraft(form) {
     const { text, audience, subject } = form.elements;
     const draft = { text: text.value, audience: audience.value, subject: subject.value };
-    if (hasTypedText(form)) sessionStorage.setItem(storageKey, JSON.stringify(draft));
-    else sessionStorage.removeItem(storageKey);
+    if (hasTypedText(form)) portal.withStorage(() => sessionStorage.setItem(storageKey, JSON.stringify(draft)));
+    else portal.withStorage(() => sessionStorage.removeItem(storageKey));
   }
 
   function applyAudience(form) {
@@ -37,16 +37,16 @@
   if (getForm()) {
     document.addEventListener("click", (event) => {
       const link = event.target.closest?.("a[href]");
-      if (!link || event.ctrlKey || event.metaKey || !isComposerUrl(new URL(link.href))) return;
+      if (!link || event.ctrlKey || event.metaKey || !isComposerUrl(link) || !getForm()) return;
       event.preventDefault();
       open(getForm(), new URL(link.href));
     });
     document.addEventListener("input", ({ target }) => {
-      if (target.form !== getForm()) return;
+      if (!target.form?.matches("[data-composer]")) return;
       if (target.name === "audience") applyAudience(target.form);
       saveDraft(target.form);
     });
-    document.addEventListener("htmx:after:swap", () => saveDraft(getForm()));
+    document.addEventListener("htmx:after:swap", () => getForm() && saveDraft(getForm()));
     document.addEventListener("portal:composer-saved", () => {
       getForm().elements.text.value = "";
       saveDraft(getForm());
@@ -57,7 +57,7 @@
       if (hasFailed && ctx.sourceElement === getForm()) document.querySelector(".messages").scrollIntoView({ block: "nearest" });
     });
 
-    const form = getForm(), draft = JSON.parse(sessionStorage.getItem(storageKey));
+    const form = getForm(), draft = portal.withStorage(() => JSON.parse(sessionStorage.getItem(storageKey)));
     if (draft && !hasTypedText(form)) {
       form.elements.text.value = draft.text;
       form.elements.audience.value = draft.audience;

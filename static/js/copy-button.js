@@ -15,8 +15,7 @@ customElements.define("copy-button", class extends HTMLElement {
     }
     button.addEventListener("click", async () => {
       if (!navigator.clipboard) return void (button.querySelector("span").textContent = "Copying requires HTTPS");
-      await navigator.clipboard.writeText(this.getAttribute("text"));
-      button.querySelector("span").textContent = "Copied";
+      button.querySelector("span").textContent = await navigator.clipboard.writeText(this.getAttribute("text")).then(() => "Copied", () => "The browser blocked copying");
     });
     this.append(button);
   }

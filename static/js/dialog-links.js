@@ -1,9 +1,9 @@
 // <a data-dialog-link>: loads the link's form into #action-dialog and opens it. If that fails, the link is followed.
 document.addEventListener("click", async (event) => {
   const link = event.target.closest?.("a[data-dialog-link]");
-  if (!link || event.ctrlKey || event.metaKey) return;
-  event.preventDefault();
   const container = document.getElementById("action-dialog");
+  if (!link || !container || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
   container.replaceChildren();
   await htmx.ajax("GET", link.href, { source: container, target: container, swap: "innerHTML" });
   const dialog = container.querySelector("dialog");

@@ -4,6 +4,12 @@ window.portal = (() => {
   const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
   const drift = pageData.now ? Date.parse(pageData.now) - Date.now() : 0;
   const skew = Math.abs(drift) > 5000 ? drift : 0; // use the server's time if the browser clock is off
+  try {
+    new Intl.DateTimeFormat("en-GB", { timeZone: pageData.zone });
+  } catch { // the browser does not know this zone, so use its own
+    delete pageData.zone;
+    delete pageData.zoneName;
+  }
   const zone = pageData.zone || undefined;
   const pad = (number) => String(number).padStart(2, "0");
   const dateTimeFormat = new Intl.DateTimeFormat("en-GB", {

@@ -98,6 +98,10 @@
       this.dispatchState();
     }
 
+    disconnect() {
+      this.connection?.reader?.cancel().catch(() => {}); // rejects if the stream has already failed, which also reconnects
+    }
+
     stop() {
       this.stopped = this.stale = true;
       this.dispatchState();
@@ -111,7 +115,7 @@
       if (!response.ok || !text.includes("<hx-partial")) return; // e.g. a redirect to the sign-in page
       if (this.connection?.reader && this.connected && this.fresh && !this.stale) return; // the stream is newer than this response
       await htmx.swap({ sourceElement: this.source, target: this.source, text, swap: "none" });
-      this.connection?.reader?.cancel(); // force a reconnect: a resumed stream would send only changes since its last frame
+      this.disconnect(); // force a reconnect: a resumed stream would send only changes since its last frame
       document.body.dispatchEvent(new Event("portal:changed"));
       this.heardAt = this.pollSucceededAt = Date.now();
       this.stale = false;
@@ -121,7 +125,7 @@
     runWatchdog() {
       const now = Date.now(), { reader } = this.connection ?? {};
       if (now - this.heardAt >= (document.hidden ? HIDDEN_STALE_AFTER_MS : STALE_AFTER_MS)) this.stale = true;
-      if (!document.hidden && reader && now - Math.max(this.heardAt, this.openedAt) > SILENCE_TIMEOUT_MS) reader.cancel();
+      if (!document.hidden && reader && now - Math.max(this.heardAt, this.openedAt) > SILENCE_TIMEOUT_MS) this.disconnect();
       const needsPolling = this.failures >= MAX_ATTEMPTS || this.stale;
       const pollInterval = document.hidden ? HIDDEN_POLL_INTERVAL_MS : needsPolling ? POLL_INTERVAL_MS : Infinity;
       if (this.source.dataset.poll && !this.stopped && now - this.polledAt >= pollInterval) this.poll().catch(() => this.dispatchState());

@@ -51,8 +51,8 @@
     }
 
     async fetchChoices(query, localMatches) {
-      const response = await fetch(this.dataset.from + encodeURIComponent(query)).catch(() => null);
-      const { choices, more: hasMore } = response?.ok ? await response.json() : {};
+      const response = await fetch(this.dataset.from + encodeURIComponent(query), { redirect: "manual" }).catch(() => null);
+      const { choices, more: hasMore } = response?.ok ? await response.json().catch(() => ({})) : {};
       if (choices) this.resultCache.set(query, [choices, hasMore ? "Keep typing to narrow the results." : choices.length ? "" : NO_MATCHES_MESSAGE]);
       if (this.input.value.trim() !== query || this.listbox.hidden) return; // outdated response
       if (choices) this.renderChoices(...this.resultCache.get(query));

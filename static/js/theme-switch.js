@@ -11,10 +11,10 @@ customElements.define("theme-switch", class extends HTMLElement {
 
   setTheme(theme) {
     if (theme) {
-      localStorage.setItem("theme", theme);
+      portal.withStorage(() => localStorage.setItem("theme", theme));
       document.documentElement.dataset.theme = theme;
     } else {
-      localStorage.removeItem("theme");
+      portal.withStorage(() => localStorage.removeItem("theme"));
       delete document.documentElement.dataset.theme;
     }
     this.updateButtons(theme);
