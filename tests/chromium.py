@@ -14,6 +14,7 @@ import pytest
 from playwright.sync_api import Browser, Error, Page, sync_playwright
 
 from rollback_portal.instance.commands.browser import ensure_chromium
+from tests.script_errors import record_script_error
 from tests.tiers import NO_BROWSER_ENV
 
 # A page gives its event stream three seconds to connect and then retries, which htmx logs as an error. On a busy
@@ -47,8 +48,21 @@ def shared_browser() -> Iterator[Browser]:
         yield browser
     finally:
         for context in set(browser.contexts) - existing_contexts:
+            for page in context.pages:
+                _flush_events(page)
             context.close()
         events._set_running_loop(previous_loop)
+
+
+@contextmanager
+def hide_event_loop() -> Iterator[None]:
+    """Let Django use the test's own database connection inside `shared_browser()`."""
+    loop = events._get_running_loop()
+    events._set_running_loop(None)
+    try:
+        yield
+    finally:
+        events._set_running_loop(loop)
 
 
 @cache
@@ -61,6 +75,7 @@ def _launch_browser() -> tuple[Browser, Any]:
     if os.geteuid() == 0:
         arguments.append("--no-sandbox")  # not available to root
     browser = playwright.chromium.launch(executable_path=path, args=arguments)
+    browser.on("context", lambda context: context.on("weberror", record_script_error))
 
     @atexit.register
     def close_browser() -> None:
@@ -71,12 +86,19 @@ def _launch_browser() -> tuple[Browser, Any]:
     return browser, loop
 
 
+def _flush_events(page: Page) -> None:
+    """Make a round trip to the page, so that the script errors it has raised arrive before it closes."""
+    with suppress(Error):  # the page may be navigating to a server that has stopped
+        page.locator(":root").wait_for(state="attached", timeout=CLOSE_TIMEOUT_MS)
+
+
 def _close_page(page: Page) -> None:
     """Replace `Page.close`, which sends one request and waits forever, with a version that repeats the request.
 
     Chromium drops a close request that races with a navigation: https://issues.chromium.org/issues/536385539
     """
     if not page.is_closed():
+        _flush_events(page)
         target = page.context.new_cdp_session(page).send("Target.getTargetInfo")["targetInfo"]
         browser_session = page.context.browser.new_browser_cdp_session()
         for _ in range(MAX_CLOSE_ATTEMPTS):

@@ -45,6 +45,7 @@ pytest_plugins = [
     "tests.password_hashing",
     "tests.quick",
     "tests.ci",
+    "tests.script_errors",
     "tests.strict_templates",
     "tests.task_errors",
 ]

@@ -34,12 +34,11 @@ def localhost_site(settings: Any) -> Iterator[str]:
 
 @contextmanager
 def open_page(base_url: str) -> Iterator[Page]:
-    """Yield a page. Any page or console error, such as a CSP violation, fails the test."""
+    """Yield a page. Any console error, such as a CSP violation, fails the test."""
     browser_errors: list[str] = []
     with shared_browser() as browser:
         page = browser.new_page(base_url=base_url)
         page.add_init_script(IGNORE_STREAM_TIMEOUT_SCRIPT)
-        page.on("pageerror", lambda error: browser_errors.append(str(error)))
         page.on("console", lambda message: browser_errors.append(message.text) if message.type == "error" else None)
         devtools = page.context.new_cdp_session(page)
         devtools.send("WebAuthn.enable")

@@ -135,7 +135,6 @@ class DemoUsers:
         page = context.new_page()
         self.pages.append(page)
         page.add_init_script(IGNORE_STREAM_TIMEOUT_SCRIPT)
-        page.on("pageerror", lambda error: self.page_errors.append(f"{email}: {error}"))
         page.on("console", lambda message: self._on_console(email, message))
         page.on("response", lambda response: self._on_response(email, response))
         return page

@@ -18,6 +18,7 @@ from apps.portal.assets import static_files
 from apps.portal.assets.bundles import BUNDLES
 from apps.portal.templatetags.marks import MARKS
 from apps.portal.views import gallery
+from tests.script_errors import pop_script_errors
 from tests.stories.cast import AXE_ALL_RULES, AXE_CONTRAST_RULES, AXE_SIZE_RULES, run_axe
 from tests.visual.conftest import ROOT
 from tests.visual.live_site import CSP
@@ -104,7 +105,6 @@ def test_page_has_no_axe_or_csp_violations_or_horizontal_overflow(browser: Brows
     page.on(
         "console", lambda message: console_errors.append(message.text) if message.type in ("error", "warning") else None
     )
-    page.on("pageerror", lambda error: console_errors.append(str(error)))
     page.goto(base_url)
     page.evaluate("() => document.fonts.ready")
     axe_violations = find_axe_violations(page, AXE_ALL_RULES)
@@ -147,9 +147,9 @@ def test_shortcuts_open_help_and_focus_approve_without_submitting(open_gallery_p
 def test_failing_script_raises_page_error_without_breaking_others(open_gallery_page: OpenPage) -> None:
     page = open_gallery_page()
     page.add_init_script("customElements.define('count-down', class extends HTMLElement {})")
-    with page.expect_event("pageerror") as error_info:
-        page.reload()
-    assert "count-down" in error_info.value.message
+    page.reload()
+    (error,) = pop_script_errors()
+    assert "count-down" in error
     assert page.evaluate("customElements.get('pick-one') !== undefined")
 
 

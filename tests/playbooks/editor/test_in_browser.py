@@ -21,11 +21,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 @pytest.fixture
 def page(browser, base_url, playbook, rae):
-    page = sign_in(browser, base_url, rae)
-    errors = []
-    page.on("pageerror", lambda error: errors.append(error))
-    yield page
-    assert errors == []
+    return sign_in(browser, base_url, rae)
 
 
 def expect_saved(page):
