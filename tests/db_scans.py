@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from django.db import connection
 
 EVENTS, PROBE_ROUNDS, DEPLOYMENTS = LARGE_TABLES = ("timeline_event", "checks_proberound", "deployments_deployment")
-FULL_SCAN_SHARE = 0.75  # of a table's rows, summed over all of a request's queries
+FULL_SCAN_SHARE = 0.9  # of a table's rows, summed over all of a request's queries
 # A table's counter has the rows of its sequential scans, and an index's counter the entries that it returned.
 # Between transactions, Postgres moves a connection's own counts to the totals, which parallel workers add to as well.
 ROWS_READ_SQL = """

@@ -14,8 +14,9 @@ from statistics import median
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from django.contrib.postgres.expressions import ArraySubquery
 from django.db.models import Case, Exists, F, Min, OuterRef, Q, QuerySet, Subquery, When, prefetch_related_objects
-from django.db.models.functions import Least
+from django.db.models.functions import Coalesce, JSONObject, Least
 from django.utils import timezone
 
 from apps.accounts.permissions import Visibility, filter_by_visibility
@@ -89,13 +90,14 @@ class _FirstDeployment(NamedTuple):
     release_id: UUID | None
     version: str
     deployed_at: datetime
+    suspect_ids: list[str]  # the release's production deployments that have a rollback or an incident
 
 
 @dataclass
 class Failure:
     """What is known about a failed release: its incidents, and when each rollback of it was complete."""
 
-    incidents: list[Incident] = field(default_factory=list)
+    incidents: set[Incident] = field(default_factory=set)
     rollback_times: list[datetime] = field(default_factory=list)
 
     def get_recovery_time(self, deployed_at: datetime, *, is_live: bool) -> timedelta | None:
@@ -131,17 +133,13 @@ def build_delivery_metrics(selection: Selection) -> list[DeliveryMetrics]:
             active_service_ids.add(service_id)
             live_release_ids.add(live_release_id)
 
-    deployments = Deployment.objects.filter(environment__in=environment_ids)
-    # A release counts once, at its first production deployment.
-    counted_deployments = _select_counted(deployments, selection)
-    deployment_rows = counted_deployments.values_list("service", "release", "version", "deployed_at")
-    first_deployments = [_FirstDeployment._make(row) for row in deployment_rows]
-    release_ids = {deployment.release_id for deployment in first_deployments if deployment.release_id is not None}
-    tracked_since_by_service = _get_tracking_starts(deployments)
-    failures_by_release = _collect_failures(deployments.filter(release__in=release_ids), selection.visibility)
+    first_deployments = _list_first_deployments(environment_ids, selection)
+    tracked_since_by_service = _get_tracking_starts(environment_ids, selection)
+    suspect_ids = [pk for deployment in first_deployments for pk in deployment.suspect_ids]
+    failures_by_release = _collect_failures(Deployment.objects.filter(pk__in=suspect_ids), selection.visibility)
 
     releases_by_service: dict[UUID, list[ReleaseOutcome]] = defaultdict(list)
-    for service_id, release_id, version, deployed_at in first_deployments:
+    for service_id, release_id, version, deployed_at, _ in first_deployments:
         failure = failures_by_release.get(release_id) if release_id else None
         is_live = release_id in live_release_ids
         recovery_time = failure.get_recovery_time(deployed_at, is_live=is_live) if failure else None
@@ -169,42 +167,62 @@ def _select_environments(selection: Selection) -> QuerySet[Environment]:
     return visible.filter(service__slug__or_former=selection.service) if selection.service else visible
 
 
-def _select_counted(production: QuerySet[Deployment], selection: Selection) -> QuerySet[Deployment]:
-    """Return the first production deployment of each release, if it is in the selected period."""
-    deployed = _filter_went_live(production)
+def _list_first_deployments(environment_ids: list[UUID], selection: Selection) -> list[_FirstDeployment]:
+    """Return each release's first deployment to one of these environments, if it is in the selected period."""
+    production = Deployment.objects.filter(environment__in=environment_ids).order_by()
     is_earlier = Q(deployed_at__lt=OuterRef("deployed_at"))
     wins_tie = Q(deployed_at=OuterRef("deployed_at"), pk__lt=OuterRef("pk"))
-    earlier_deployments = deployed.filter(is_earlier | wins_tie, release=OuterRef("release"))
+    has_run = Exists(Rollback.objects.filter(previous=OuterRef("pk")))
+    has_incident = Exists(Incident.objects.filter(suspect=OuterRef("pk")))
+    # As an array, a release's deployments are read through its index. As a join, all deployments would be hashed.
+    same_release = production.filter(release=OuterRef("release")).values_list(
+        JSONObject(
+            id="pk",
+            is_earlier=_match_went_live() & (is_earlier | wins_tie),
+            is_suspect=~Q(rolled_back_by="") | Q(has_run) | Q(has_incident),
+        )
+    )
 
     # Polling the provider also finds deployments from before the portal tracked the environment. They do not count.
     was_found_by_polling = Q(discovered=True)
     was_live_when_first_seen = Q(already_live_at__isnull=False)
     predates_tracking = was_live_when_first_seen | Q(deployed_at__lt=F("environment__created_at"))
     start, end = selection.bounds
-    return (
-        deployed.filter(deployed_at__gte=start, deployed_at__lt=end)
+    rows = (
+        production.filter(_match_went_live(), deployed_at__gte=start, deployed_at__lt=end)
         .exclude(was_found_by_polling & predates_tracking)
-        .exclude(Exists(earlier_deployments))
-        .order_by()
+        .values_list("service", "release", "version", "deployed_at", ArraySubquery(same_release))
     )
+    first_deployments = []
+    for service_id, release_id, version, deployed_at, siblings in rows:
+        if not any(sibling["is_earlier"] for sibling in siblings):
+            suspect_ids = [sibling["id"] for sibling in siblings if sibling["is_suspect"]]
+            first_deployments.append(_FirstDeployment(service_id, release_id, version, deployed_at, suspect_ids))
+    return first_deployments
 
 
-def _filter_went_live(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
-    """Return the deployments that are known or assumed to have served traffic."""
+def _match_went_live() -> Q:
+    """Match the deployments that are known or assumed to have served traffic."""
     was_served = Q(served_at__isnull=False)
     was_rolled_back = ~Q(rolled_back_by="")
     # A deployment that was registered with a past date could not be observed, so assume that it went live.
     is_imported_history = Q(discovered=False, deployed_at__lt=F("created_at") - MAX_CLOCK_SKEW)
-    return deployments.filter(was_served | was_rolled_back | is_imported_history)
+    return was_served | was_rolled_back | is_imported_history
 
 
-def _get_tracking_starts(production: QuerySet[Deployment]) -> dict[UUID, datetime]:
+def _get_tracking_starts(environment_ids: list[UUID], selection: Selection) -> dict[UUID, datetime | None]:
     """Map each service to the time since which the portal knows its deployments.
 
     A deployment found by polling counts from when it was found. A registered one may be backdated.
+    Any time before the selected period stands for all earlier ones, so that older history need not be read.
     """
+    start, _ = selection.bounds
     known_since = Case(When(discovered=True, then="created_at"), default=Least("deployed_at", "created_at"))
-    return dict(production.order_by().values_list("service").annotate(since=Min(known_since)))
+    times = Deployment.objects.filter(environment=OuterRef("pk")).values(known_since=known_since)
+    before_period = times.filter(known_since__lt=start).order_by("deployed_at")
+    since = Coalesce(Subquery(before_period[:1]), Subquery(times.order_by("known_since")[:1]))
+    environments = Environment.objects.filter(pk__in=environment_ids)
+    return dict(environments.order_by().values_list("service").annotate(since=Min(since)))
 
 
 def _count_tracked_days(selection: Selection, tracked_since: datetime | None) -> int:
@@ -227,7 +245,7 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     cause_ids = set(candidates.filter(is_cause).values_list("pk", flat=True))
     incidents = (
         Incident.objects.filter(pk__in=cause_ids)
-        .annotate(suspect_release_id=F("suspect__release"))
+        .annotate(suspect_release_id=_select_release_id("suspect"))
         .select_related("service", "merged_into__service")
         .prefetch_related("affected_environments", "merged_into__affected_environments")
         .in_bulk()
@@ -237,11 +255,11 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
     for incident in incidents.values():
         if incident.suspect_release_id:
             survivor = incident.merged_into or incident
-            failures[incident.suspect_release_id].incidents.append(copy_for_viewer(survivor, visibility))
+            failures[incident.suspect_release_id].incidents.add(copy_for_viewer(survivor, visibility))
     for run in runs:
         if run.survivor_id in incidents:
             failure = failures[run.previous_release_id]
-            failure.incidents.append(copy_for_viewer(incidents[run.survivor_id], visibility))
+            failure.incidents.add(copy_for_viewer(incidents[run.survivor_id], visibility))
             if run.state == RollbackState.SUCCEEDED and run.finished_at:
                 failure.rollback_times.append(run.finished_at)
 
@@ -258,12 +276,21 @@ def _list_release_rollbacks(deployments: QuerySet[Deployment]) -> list[Any]:
     """Return the runs that began to switch from one of the deployments to another release."""
     runs = (
         Rollback.objects.filter(kind="rollback", first_call_at__isnull=False, previous__in=deployments)
-        .exclude(target__release=F("previous__release"))
-        .annotate(previous_release_id=F("previous__release"), survivor_id=select_survivor_field("id"))
+        .annotate(
+            previous_release_id=_select_release_id("previous"),
+            target_release_id=_select_release_id("target"),
+            survivor_id=select_survivor_field("id"),
+        )
         .only("organisation", "plan", "effects", "previous", "state", "finished_at")
     )
-    prefetch_related_objects([run for run in runs if run.effects is None], "plan", "organisation")
-    return [run for run in runs if get_planned_effects(run).release]
+    switches = [run for run in runs if run.target_release_id != run.previous_release_id]
+    prefetch_related_objects([run for run in switches if run.effects is None], "plan", "organisation")
+    return [run for run in switches if get_planned_effects(run).release]
+
+
+def _select_release_id(deployment_field: str) -> Subquery:
+    """Look up the release by the deployment's primary key. For a join, Postgres may read all deployments."""
+    return Subquery(Deployment.objects.filter(pk=OuterRef(deployment_field)).values("release"))
 
 
 def _select_rolled_back(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:

@@ -160,3 +160,18 @@ def test_page_csv_and_api_agree(regions, browser_for, api_client_for, ian, djang
     assert (row["deployments_per_week"], row["change_failure_percent"], row["recovery_minutes"]) == (0.5, 0, None)
     assert [line["value"] for line in csv.DictReader(io.StringIO(export)) if line["group"] == slug] == ["0.5", "0", ""]
     assert browser_for(ian).get("/incident-metrics/", period).context["delivery_rows"][0].deployments == 2
+
+
+def test_tracked_days_start_with_the_first_known_deployment_of_any_environment(environment):
+    service = ServiceFactory(organisation=environment.organisation, slug="billing")
+    eu, us = (EnvironmentFactory(service=service, name=name) for name in ("eu", "us"))
+    selection = Selection(service.organisation, FULL_VISIBILITY, SINCE, UNTIL, service=service.slug)
+    assert build_delivery_metrics(selection)[0].tracked_days == 0
+
+    deploy(eu, 3, may(19, 12))
+    found_later = deploy(eu, 1, may(1) - timedelta(days=30))
+    Deployment.objects.filter(pk=found_later.pk).update(discovered=True, created_at=may(25))
+    assert build_delivery_metrics(selection)[0].tracked_days == 10
+
+    deploy(us, 2, may(1) - timedelta(days=10))
+    assert build_delivery_metrics(selection)[0].tracked_days == 28
