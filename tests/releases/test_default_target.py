@@ -242,6 +242,17 @@ def test_cause_form_withdraws_the_suspect(production, verified, ivo):
     assert get_default(production) == "v2"
 
 
+@pytest.mark.parametrize("is_elsewhere", [False, True])
+def test_mark_during_an_incident_does_not_override_a_cause_named_later(production, verified, ivo, is_elsewhere):
+    suspect = verified
+    if is_elsewhere:
+        suspect = deploy(EnvironmentFactory(service=production.service, name="eu"), "v2", 9, commit="abc1234")
+    incident = declare(suspect.environment, 5)
+    mark_good(verified, by=ivo, reason="Looks fine")
+    incidents.identify(incident, by=ivo, suspect=suspect)
+    assert get_default(production) == "v1"
+
+
 def test_only_a_later_mark_overrides_a_cause(production, verified, ada, ivo):
     mark_good(verified, by=ada, reason="Looks fine")
     incidents.identify(declare(production, 5), by=ivo, suspect=verified)

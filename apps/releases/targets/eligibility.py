@@ -12,6 +12,7 @@ that matches decides:
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -278,6 +279,7 @@ def _match_same_release() -> Q:
 def _select_cause_time() -> Subquery:
     """Select when an incident last blamed the outer deployment's release, in its own environment or in production.
 
+    If the deployment was never marked as good, the incident's declaration time is used instead.
     Nested scalar subqueries make Postgres follow the indexes; with joins it scans all incidents for each deployment.
     """
     is_in_production = ~non_production_filter("environment__")
@@ -288,8 +290,12 @@ def _select_cause_time() -> Subquery:
     may_be_code_fault = was_not_rolled_back | ~Q(Exists(same_code_target))
     suspects = Deployment.objects.filter(_match_same_release(), is_here_or_in_production, may_be_code_fault)
 
-    blaming_incidents = get_causes().filter(suspect=OuterRef("pk"))
-    last_named_at = Subquery(blaming_incidents.order_by("-named_at").values("named_at")[:1])
+    # Finding `named_at` reads all of an incident's events, and it matters only for the comparison with a mark.
+    # Queries nest as: deployment > suspects > their incidents > the deployment's marks.
+    was_marked_good = Exists(_filter_events(events.MARKED_GOOD, lambda name: OuterRef(OuterRef(OuterRef(name)))))
+    blamed_at = Case(When(was_marked_good, then="named_at"), default="declared_at")
+    blaming_incidents = get_causes().filter(suspect=OuterRef("pk")).values(blamed_at=blamed_at)
+    last_named_at = Subquery(blaming_incidents.order_by("-blamed_at")[:1])
     latest_first = suspects.annotate(last_named_at=last_named_at).order_by(F("last_named_at").desc(nulls_last=True))
     return Subquery(latest_first.values("last_named_at")[:1])
 
@@ -316,15 +322,19 @@ def _select_adverse_evidence_time() -> Subquery:
 
 
 def _select_latest_event_time(kind: EventKind) -> Subquery:
-    """Select when an event of this kind last occurred for the outer deployment or a duplicate merged into it."""
-    deployment_ids = Func(OuterRef("merged_ids"), OuterRef("pk"), function="array_append")
-    matches = Event.objects.filter(
+    """Select when an event of this kind last occurred for the outer deployment."""
+    return Subquery(_filter_events(kind, OuterRef).order_by("-occurred_at").values("occurred_at")[:1])
+
+
+def _filter_events(kind: EventKind, deployment_ref: Callable[[str], OuterRef]) -> QuerySet[Event]:
+    """Return a subquery of the events of an outer deployment and of the duplicates merged into it."""
+    deployment_ids = Func(deployment_ref("merged_ids"), deployment_ref("pk"), function="array_append")
+    return Event.objects.filter(
         _EqualsAny("subject_id", Cast(deployment_ids, ArrayField(models.TextField()))),
-        organisation=OuterRef("organisation"),
+        organisation=deployment_ref("organisation"),
         subject_kind="deployment",
         kind=kind.name,
     )
-    return Subquery(matches.order_by("-occurred_at").values("occurred_at")[:1])
 
 
 def _filter_clean_periods() -> QuerySet[LivePeriod]:
