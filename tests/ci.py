@@ -20,9 +20,11 @@ from tests.tiers import get_file, is_in_default_tier, is_under
 # Required in addition to the default tier.
 REQUIRED_PATHS = (
     "tests/faults/test_tier0.py",
+    "tests/postmortems/test_in_browser.py",
     "tests/released",
     "tests/stories/test_first_rollback.py",
     "tests/stories/test_rollback_and_roll_forward.py",
+    "tests/visual/test_page_scripts.py",
 )
 
 
