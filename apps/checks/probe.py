@@ -152,7 +152,7 @@ def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
                 f"""UPDATE checks_probe SET next_at = greatest(next_at + due.period, %(now)s + due.period / 2)
                     FROM (SELECT e.id, make_interval(secs => {INTERVAL_SQL}) AS period
                           FROM deployments_environment e WHERE e.id = ANY(%(ids)s)) due
-                    WHERE environment_id = due.id""",  # nosec B608 # interpolates constants only
+                    WHERE environment_id = due.id""",  # noqa: S608 # interpolates constants only
                 {"now": now, "ids": claimed_ids},
             )
     return claimed_ids

@@ -32,7 +32,7 @@ SELECT e.id, {INTERVAL_SQL},
  WHERE e.public_url <> '' AND e.archived_at IS NULL AND seconds IS NOT NULL
    AND e.probe->'continuous' IS DISTINCT FROM 'false'
    AND (%(environment_ids)s::uuid[] IS NULL OR e.id = ANY(%(environment_ids)s))
-"""  # nosec B608 # interpolates constants only
+"""  # noqa: S608 # interpolates constants only
 
 
 @dataclass(frozen=True)

@@ -115,7 +115,7 @@ def _is_local(request: HttpRequest) -> bool:
     domain, _ = split_domain_port(request.get_host())
     host = domain.strip("[]")  # an IPv6 address is in brackets
     is_proxied = any(header in request.headers for header in PROXY_HEADERS)
-    is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # noqa: S104 # nosec B104 # only compared
+    is_local_host = host in ("localhost", "0.0.0.0") or _is_loopback(host)  # noqa: S104 # only compared
     return is_local_host and _is_loopback(request.META.get("REMOTE_ADDR", "")) and not is_proxied
 
 

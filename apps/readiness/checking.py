@@ -155,7 +155,7 @@ def _get_next_delay(results: Sequence[StoredResult], now: datetime) -> timedelta
     """
     if not results:  # the evaluation failed
         return MIN_RETRY_DELAY
-    jitter = random.uniform(MIN_JITTER, 1.0)  # noqa: S311 # nosec B311 # spreads load, protects nothing
+    jitter = random.uniform(MIN_JITTER, 1.0)  # noqa: S311 # spreads load, protects nothing
     routine_delay = ROUTINE_INTERVAL * jitter
     problem_ages = [now - entry.since for entry in results if entry.result.state != ReadinessState.READY]
     if not problem_ages:

@@ -32,7 +32,7 @@ SELECT c.table_name::text FROM information_schema.columns c JOIN information_sch
    AND NOT EXISTS (SELECT 1 FROM pg_policies p WHERE p.schemaname = 'public' AND p.tablename = c.table_name
                       AND p.policyname = '{POLICY_NAME}')
  ORDER BY 1
-"""  # nosec B608 # only our own identifiers
+"""  # noqa: S608 # only our own identifiers
 CONSTRAINT_NAMES_SQL = "SELECT conname::text FROM pg_constraint WHERE conrelid = %s::regclass"
 INDEX_NAMES_SQL = "SELECT relname::text FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid = %s::regclass"
 TRIGGER_NAMES_SQL = "SELECT tgname::text FROM pg_trigger WHERE tgrelid = %s::regclass"
@@ -209,7 +209,7 @@ def _add_constraint_if_missing(schema_editor: BaseDatabaseSchemaEditor, table: s
               IF NOT EXISTS (SELECT 1 FROM pg_constraint
                              WHERE conname = '{name}' AND conrelid = '"{table}"'::regclass) THEN
                 ALTER TABLE "{table}" ADD CONSTRAINT "{name}" {definition};
-              END IF; END $$"""  # nosec B608 # only our own identifiers
+              END IF; END $$"""  # noqa: S608 # only our own identifiers
     )
 
 

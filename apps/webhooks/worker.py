@@ -123,5 +123,5 @@ def save_result(claim: Claim, result: sending.AttemptResult) -> None:
 
 
 def _get_retry_time(attempts: int, result: sending.AttemptResult, now: datetime) -> datetime:
-    jitter = random.uniform(1.0, 1.1)  # noqa: S311 # nosec B311 # spreads load, protects nothing
+    jitter = random.uniform(1.0, 1.1)  # noqa: S311 # spreads load, protects nothing
     return now + max(BACKOFF.get_delay(attempts) * jitter, timedelta(seconds=result.throttle_seconds))

@@ -13,7 +13,7 @@ from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, valkey
 
 # Wildcard addresses, each with the loopback address that reaches it.
-WILDCARD_TO_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # nosec B104 # not bound here
+WILDCARD_TO_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 # not bound here
 OWNER_URL_VARIABLE = "DATABASE_OWNER_URL"  # for migrations only, never for serving processes
 
 

@@ -15,7 +15,7 @@ if sys.version_info < MIN_PYTHON_VERSION:
             is_supported = int(interpreter.rpartition(".")[2]) >= MIN_PYTHON_VERSION[1]
             is_current = os.path.realpath(interpreter) == os.path.realpath(sys.executable)
             if is_zipapp and is_supported and not is_current and os.access(interpreter, os.X_OK):
-                os.execl(interpreter, interpreter, *sys.argv)  # noqa: S606 # nosec B606 # a system interpreter
+                os.execl(interpreter, interpreter, *sys.argv)  # noqa: S606 # a system interpreter
     sys.exit(
         "The runner requires Python 3.11 or newer (found: " + sys.version.split()[0] + "). "
         "Install a package such as python3.11, and run this command again."

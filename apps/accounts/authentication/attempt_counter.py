@@ -17,8 +17,8 @@ INSERT INTO {CACHE_TABLE} AS kept (cache_key, value, expires) VALUES (%(key)s, '
 ON CONFLICT (cache_key) DO UPDATE SET expires = EXCLUDED.expires,
     value = CASE WHEN kept.expires <= %(now)s THEN '1' ELSE (kept.value::bigint + 1)::text END
 RETURNING value::bigint
-"""  # nosec B608 # only our own table name is interpolated
-GET_COUNT_SQL = f"SELECT value::bigint FROM {CACHE_TABLE} WHERE cache_key = %s AND expires > %s"  # nosec B608 # our own table name
+"""  # noqa: S608 # only our own table name is interpolated
+GET_COUNT_SQL = f"SELECT value::bigint FROM {CACHE_TABLE} WHERE cache_key = %s AND expires > %s"  # noqa: S608 # our own table name
 
 
 def count_attempt(key: str, window: timedelta) -> int:

@@ -131,7 +131,7 @@ def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[
         person__user__is_active=True,
     )
     # If a single vote is enough, also exclude accounts that may belong to the requester. The SQL checks the vote count.
-    requester_duplicates = RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL
+    requester_duplicates = RawSQL(  # noqa: S611 # parameterised constant SQL
         DUPLICATE_ACCOUNTS_SQL,
         [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],
     )

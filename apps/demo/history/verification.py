@@ -45,7 +45,7 @@ def verify_release(deployment: Deployment, outage: Outage | None = None) -> None
     # Samples are numbered from go-live. Those with negative numbers are the previous release's baseline.
     first_number = -BASELINE_SAMPLE_COUNT if has_previous else 0
     last_number = timedelta(minutes=period.environment.verification_minutes) // SAMPLE_INTERVAL
-    noise = Random(deployment.version)  # noqa: S311 # nosec B311 # sample data
+    noise = Random(deployment.version)  # noqa: S311 # sample data
     path = list_paths(period.environment)[0]
     samples = []
     for number in range(first_number, last_number):

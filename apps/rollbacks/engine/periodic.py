@@ -109,7 +109,7 @@ class TaskRunner:
         """Return when the task must run again at the latest. Jitter keeps tasks from all connecting at once."""
         if self.task.max_skip_seconds is None:
             return math.inf
-        jitter = random.uniform(0.75, 1.0)  # noqa: S311 # nosec B311 # spreads load, protects nothing
+        jitter = random.uniform(0.75, 1.0)  # noqa: S311 # spreads load, protects nothing
         return time.monotonic() + self.task.max_skip_seconds * jitter
 
     def _call(self) -> object:

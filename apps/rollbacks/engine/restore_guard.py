@@ -39,7 +39,7 @@ CLUSTER_IDENTITY_SQL = """SELECT (SELECT system_identifier FROM pg_control_syste
 # A file-level snapshot keeps the system id and the timeline, but has another start time. A recreated database has
 # another OID. In both cases only the anchors can show that data is missing.
 SERVER_IDENTITY = f"""SELECT ({CLUSTER_IDENTITY_SQL}), pg_postmaster_start_time(), oid
-                        FROM pg_database WHERE datname = current_database()"""  # nosec B608 # constants only
+                        FROM pg_database WHERE datname = current_database()"""  # noqa: S608 # constants only
 
 
 class ConnectionGuard:

@@ -125,7 +125,7 @@ def _check_run_tables() -> None:
     with connection.cursor() as cursor:
         for model in (Attempt, Event):
             # EXPLAIN checks the privilege and takes the table lock without inserting.
-            cursor.execute(f"EXPLAIN INSERT INTO {model._meta.db_table} DEFAULT VALUES")  # nosec B608 # constants only
+            cursor.execute(f"EXPLAIN INSERT INTO {model._meta.db_table} DEFAULT VALUES")
 
 
 def _record_failure(status: WorkerStatus) -> None:

@@ -214,7 +214,7 @@ def _claim_row(rollback_id: UUID, table: LeaseTable) -> ClaimedRow | None:
                   SET fence = fence + 1, lease_owner = %s, lease_epoch = %s, wake_at = NULL,
                       lease_expires_at = clock_timestamp() + make_interval(secs => %s)
                  FROM previous WHERE {table.name}.id = previous.id
-            RETURNING {table.organisation_sql}, fence, previous.lease_owner""",  # nosec B608 # constants only
+            RETURNING {table.organisation_sql}, fence, previous.lease_owner""",  # noqa: S608 # constants only
             [rollback_id, sorted(ACTIVE_STATES), get_owner_id(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS],
         )
         row = cursor.fetchone()
@@ -226,7 +226,7 @@ def renew(lease: Lease) -> bool:
     with connection.cursor() as cursor:
         cursor.execute(
             f"""UPDATE {lease.table.name} SET lease_expires_at = clock_timestamp() + make_interval(secs => %s)
-                WHERE id = %s AND fence = %s AND lease_owner = %s""",  # nosec B608 # constants only
+                WHERE id = %s AND fence = %s AND lease_owner = %s""",  # noqa: S608 # constants only
             [settings.ENGINE_LEASE_SECONDS, lease.rollback_id, lease.fence, lease.owner],
         )
         return cursor.rowcount == 1
@@ -242,7 +242,7 @@ def release(lease: Lease, wake_in_seconds: float | None) -> None:
             f"""UPDATE {lease.table.name}
                   SET lease_owner = '', lease_expires_at = NULL,
                       wake_at = LEAST(wake_at, clock_timestamp() + make_interval(secs => %s::float8))
-                WHERE id = %s AND fence = %s""",  # nosec B608 # constants only
+                WHERE id = %s AND fence = %s""",  # noqa: S608 # constants only
             [wake_in_seconds, lease.rollback_id, lease.fence],
         )
 

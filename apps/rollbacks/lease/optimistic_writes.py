@@ -23,9 +23,9 @@ LostWriteHandler = Callable[[], object]
 MUTABLE_FIELDS = ("state", "fence", "pause_requested", "cancel_requested", "compensating", "first_call_at", "decisions")
 MUTABLE_COLUMNS = ", ".join(MUTABLE_FIELDS)
 LAST_LINE_SQL = "(SELECT max(line.number) FROM rollbacks_logline line WHERE line.rollback_id = rollbacks_rollback.id)"
-READ_SQL = f"SELECT clock_timestamp(), {LAST_LINE_SQL}, {MUTABLE_COLUMNS} FROM rollbacks_rollback WHERE id = %s"  # nosec B608 # constants only
+READ_SQL = f"SELECT clock_timestamp(), {LAST_LINE_SQL}, {MUTABLE_COLUMNS} FROM rollbacks_rollback WHERE id = %s"  # noqa: S608 # constants only
 LOCK_SQL = f"""SELECT clock_timestamp(), {LAST_LINE_SQL}, {MUTABLE_COLUMNS}, set_config('app.fence', %s, true)
-             FROM rollbacks_rollback WHERE id = %s FOR NO KEY UPDATE"""  # nosec B608 # constants only
+             FROM rollbacks_rollback WHERE id = %s FOR NO KEY UPDATE"""  # noqa: S608 # constants only
 # Locks the row like LOCK_SQL, and raises RG020 if the row or the time differs from what we expect.
 PRECONDITION_SQL = f"""WITH run AS (
     SELECT FROM rollbacks_rollback
@@ -33,7 +33,7 @@ PRECONDITION_SQL = f"""WITH run AS (
   )
   SELECT clock_timestamp(), set_config('app.fence', %s, true), set_config('app.chain_at_once', 'on', true),
          require_fresh_state(EXISTS (SELECT FROM run)
-                             AND extract(epoch FROM clock_timestamp() - %s) BETWEEN 0 AND %s)"""  # nosec B608 # constants only
+                             AND extract(epoch FROM clock_timestamp() - %s) BETWEEN 0 AND %s)"""  # noqa: S608 # constants only
 MAX_WRITE_DELAY_SECONDS = 0.2  # for a write to reach Postgres
 MAX_CLOCK_ERROR_SECONDS = 0.02  # tolerance of an estimated timestamp
 STALE_SQLSTATE = "RG020"

@@ -148,7 +148,7 @@ class InsertTemplate:
             if not _is_filled_by_postgres(model_field)
         ]
         names = ", ".join(f'"{column.name}"' for column in self.columns)
-        self._sql_prefix = f'INSERT INTO "{model._meta.db_table}" ({names}) VALUES '  # nosec B608 # only our own identifiers
+        self._sql_prefix = f'INSERT INTO "{model._meta.db_table}" ({names}) VALUES '  # noqa: S608 # only our own identifiers
         self._placeholders = f"({', '.join('%s' for _ in self.columns)})"
         self._sql_cache: dict[int, str] = {}
 
@@ -177,5 +177,5 @@ def _get_update_template(model: type[models.Model], field_names: tuple[str, ...]
     fields_by_name = {name: field for field in model._meta.concrete_fields for name in (field.name, field.attname)}
     columns = [_build_column(fields_by_name[name]) for name in field_names]
     assignments = ", ".join(f'"{column.name}" = %s' for column in columns)
-    sql = f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE "{model._meta.pk.column}" = %s'  # nosec B608 # only our own identifiers
+    sql = f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE "{model._meta.pk.column}" = %s'  # noqa: S608 # only our own identifiers
     return UpdateTemplate(sql, columns)

@@ -63,7 +63,7 @@ def _query_window(
     if host := access.settings.get("host"):
         where += " and properties.$host = {host}"
         values["host"] = host
-    hogql = f"select {select_sql}, count(), max(timestamp) from events where {where}"  # nosec B608 # constant SQL; values are bound
+    hogql = f"select {select_sql}, count(), max(timestamp) from events where {where}"  # noqa: S608 # constant SQL; values are bound
     result_row = query_row(access, hogql, values)
     *numbers, latest_event_at = result_row
     return [*(parse_finite(number) for number in numbers), latest_event_at]

@@ -49,10 +49,6 @@ CHECKS = (
     Check("lint", "-m ruff check ."),
     Check("names", "-m tests.conventions.naming"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
-    Check(
-        "security",
-        "-m bandit --quiet --configfile pyproject.toml --severity-level medium -r apps rollback_portal manage.py",
-    ),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
     Check("deployment settings", "manage.py check --deploy --fail-level WARNING", PRODUCTION_ENV),
     Check("documentation", "-m mkdocs build --strict"),

@@ -158,4 +158,4 @@ def _choose_temp_dir(user: DatabaseUser) -> str:
     if is_suitable and user.can_reach(Path(default_dir)):
         return default_dir
     # The directory created inside it has a random name and is private.
-    return "/tmp"  # noqa: S108  # nosec B108 # private, see above
+    return "/tmp"  # noqa: S108 # private, see above

@@ -21,7 +21,7 @@ from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallErro
 MIN_COMPOSE_VERSION = (2, 24, 4)
 HTTP_TIMEOUT_SECONDS = 5
 MAX_REDIRECTS = 10
-WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 # nosec B104 # compared, not bound
+WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 # compared, not bound
 
 
 @dataclass(frozen=True, order=True)

@@ -69,7 +69,7 @@ class Installer:
         host = self._host
         group_id = self._create_user()
         with tempfile.TemporaryDirectory(dir=host.config_directory, prefix=".install-") as directory:
-            os.chmod(directory, 0o711)  # noqa: S103 # nosec B103 # the runner's user must reach the staged files
+            os.chmod(directory, 0o711)  # noqa: S103 # the runner's user must reach the staged files
             executable = Path(directory) / host.executable.name
             replace_file(executable, self._plan.request.archive, 0o644)
             config = Path(directory) / host.config.name

@@ -76,7 +76,7 @@ def _list_grants(acl: str) -> str:
     """Return SQL for the entries of an access control list without their grantors, such as `app=arwd`."""
     return f"""(
         SELECT jsonb_agg(DISTINCT regexp_replace(item::text, '/[^=]*$', '') COLLATE "C") FROM unnest({acl}) item
-    )"""  # nosec B608 # built from constants
+    )"""  # noqa: S608 # built from constants
 
 
 def _list_columns(table: str, numbers: str) -> str:
@@ -84,7 +84,7 @@ def _list_columns(table: str, numbers: str) -> str:
     return f"""(
         SELECT jsonb_agg((SELECT attname FROM pg_attribute WHERE attrelid = {table} AND attnum = number) ORDER BY place)
         FROM unnest({numbers}) WITH ORDINALITY AS key_column(number, place) WHERE number > 0
-    )"""  # nosec B608 # built from constants
+    )"""  # noqa: S608 # built from constants
 
 
 def _is_user_object(catalogue: str, oid: str) -> str:
@@ -94,7 +94,7 @@ def _is_user_object(catalogue: str, oid: str) -> str:
     return f"""NOT EXISTS (
         SELECT FROM pg_depend WHERE classid = '{catalogue}'::regclass AND objid = {oid} AND objsubid = 0
         AND (deptype = 'e' OR deptype = 'i' AND refclassid <> 'pg_class'::regclass) OFFSET 0
-    )"""  # nosec B608 # built from constants
+    )"""  # built from constants
 
 
 def _is_failed(tool: MigrationTool) -> str:
@@ -112,12 +112,12 @@ AND NOT (
     AND EXISTS (SELECT FROM pg_roles WHERE rolname = 'supabase_admin')
 )
 AND {_is_user_object("pg_namespace", "n.oid")}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _RELATIONS = f"""
 SELECT c.*, s.nspname FROM pg_class c JOIN schemas s ON s.oid = c.relnamespace
 WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND NOT c.relispartition AND {_is_user_object("pg_class", "c.oid")}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _TABLES = f"""
 SELECT 'table', ARRAY[r.nspname, r.relname], '', jsonb_build_object(
@@ -141,7 +141,7 @@ SELECT 'table', ARRAY[r.nspname, r.relname], '', jsonb_build_object(
 FROM relations r,
 LATERAL (SELECT CASE WHEN r.relkind IN ('v', 'm') THEN pg_get_viewdef(r.oid) END AS query OFFSET 0) printed
 WHERE r.relkind <> 'S'
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _COLUMNS = f"""
 SELECT 'column' AS kind, a.attname AS name, jsonb_build_object(
@@ -166,7 +166,7 @@ FROM pg_attribute a, LATERAL (
     ) AS expression OFFSET 0
 ) printed
 WHERE a.attrelid = r.oid AND a.attnum > 0 AND NOT a.attisdropped
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 # Primary keys, unique constraints and exclusion constraints are listed as their indexes.
 # Columns that not every supported version has are read with to_jsonb().
@@ -188,7 +188,7 @@ SELECT CASE c.contype WHEN 'c' THEN 'check' ELSE 'foreign_key' END, c.conname, j
 FROM pg_constraint c
 WHERE c.conrelid = r.oid AND c.contype IN ('c', 'f') AND c.conparentid = 0
 AND to_jsonb(c) ->> 'conenforced' IS DISTINCT FROM 'false'
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _INDEXES = f"""
 SELECT 'index', (SELECT relname FROM pg_class WHERE oid = i.indexrelid), jsonb_build_object(
@@ -212,7 +212,7 @@ FROM pg_index i LEFT JOIN LATERAL (
     WHERE conrelid = i.indrelid AND conindid = i.indexrelid AND contype IN ('p', 'u', 'x') OFFSET 0
 ) c ON true
 WHERE i.indrelid = r.oid AND i.indisready
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 # A PL/pgSQL statement that starts with `NEW.column :=` or `NEW.column =`.
 _ASSIGNMENT_PATTERN = r"""(?:;|\m(?:BEGIN|THEN|ELSE))\s*(?:--[^\n]*\n\s*)*NEW\.(?:"([^"]+)"|(\w+))\s*:?="""
@@ -238,7 +238,7 @@ SELECT 'policy', p.polname, jsonb_build_object(
     'definition', {_digest("concat(pg_get_expr(p.polqual, r.oid), ';', pg_get_expr(p.polwithcheck, r.oid))")}
 )
 FROM pg_policy p WHERE p.polrelid = r.oid
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _TABLE_PARTS = f"""
 SELECT part.kind, ARRAY[r.nspname, r.relname, part.name], '', part.attributes
@@ -246,7 +246,7 @@ FROM relations r, LATERAL (
     {_COLUMNS} UNION ALL {_CONSTRAINTS} UNION ALL {_INDEXES} UNION ALL {_TRIGGERS_RULES_AND_POLICIES} OFFSET 0
 ) part
 WHERE r.relkind <> 'S'
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _SEQUENCES = f"""
 SELECT 'sequence', ARRAY[r.nspname, r.relname], '', jsonb_build_object(
@@ -263,7 +263,7 @@ SELECT 'sequence', ARRAY[r.nspname, r.relname], '', jsonb_build_object(
 )
 FROM relations r, LATERAL (SELECT * FROM pg_sequence WHERE seqrelid = r.oid OFFSET 0) q
 WHERE r.relkind = 'S'
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _FUNCTION_DEFINITION = """CASE p.prokind
     WHEN 'a' THEN (SELECT concat_ws(';', aggtransfn, aggfinalfn, agginitval) FROM pg_aggregate WHERE aggfnoid = p.oid)
@@ -277,7 +277,7 @@ SELECT 'function', ARRAY[s.nspname, p.proname], '(' || oidvectortypes(p.proargty
     'grants', {_list_grants("coalesce(p.proacl, acldefault('f', p.proowner))")}
 )
 FROM pg_proc p JOIN schemas s ON s.oid = p.pronamespace WHERE {_is_user_object("pg_proc", "p.oid")}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _TYPES = f"""
 SELECT CASE t.typtype WHEN 'e' THEN 'enum' WHEN 'd' THEN 'domain' ELSE 'type' END, ARRAY[s.nspname, t.typname], '',
@@ -300,7 +300,7 @@ jsonb_build_object(
 FROM pg_type t JOIN schemas s ON s.oid = t.typnamespace
 WHERE (t.typrelid = 0 OR (SELECT relkind FROM pg_class WHERE oid = t.typrelid) = 'c')
 AND {_is_user_object("pg_type", "t.oid")}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _OTHER_OBJECTS = f"""
 SELECT 'schema', ARRAY[s.nspname], '', jsonb_build_object(
@@ -333,7 +333,7 @@ SELECT 'text_search_configuration', ARRAY[s.nspname, c.cfgname], '', jsonb_build
     FROM pg_ts_config_map WHERE mapcfg = c.oid
 ))
 FROM pg_ts_config c JOIN schemas s ON s.oid = c.cfgnamespace WHERE {_is_user_object("pg_ts_config", "c.oid")}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 _HISTORY_TABLE_ROWS = ", ".join(
     f"({priority}, {_quote(tool.table)}, {_build_array(tool.columns)}, {_quote(tool.entry)}, "
@@ -366,7 +366,7 @@ FROM relations r, LATERAL (
     ORDER BY priority LIMIT 1
 ) history
 WHERE r.relkind = 'r'
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants
 
 CATALOGUE_QUERY = f"""
 WITH schemas AS MATERIALIZED ({_SCHEMAS}), relations AS MATERIALIZED ({_RELATIONS})
@@ -375,4 +375,4 @@ FROM (
     {" UNION ALL ".join((_TABLES, _TABLE_PARTS, _SEQUENCES, _FUNCTIONS, _TYPES, _OTHER_OBJECTS, _HISTORIES))}
 ) objects(kind, path, signature, attributes)
 LIMIT {MAX_OBJECTS + 1}
-"""  # nosec B608 # built from constants
+"""  # noqa: S608 # built from constants

@@ -67,7 +67,7 @@ class Storage:
         placeholders = ", ".join("?" for _ in fields)
         with self._db:
             cursor = self._db.execute(
-                f"insert into journal ({columns}) values ({placeholders})",  # nosec B608 # names come from code
+                f"insert into journal ({columns}) values ({placeholders})",  # noqa: S608 # names come from code
                 tuple(fields.values()),
             )
         return int(cursor.lastrowid or 0)

@@ -36,8 +36,8 @@ class ColumnRepair:
             return ()
         column = _quote(self.column)
         return (
-            f"SELECT * FROM {self._table_name} WHERE {column} IS NULL;",  # nosec B608 # names are quoted
-            f"UPDATE {self._table_name} SET {column} = <value> WHERE {column} IS NULL;",  # nosec B608 # names are quoted
+            f"SELECT * FROM {self._table_name} WHERE {column} IS NULL;",  # noqa: S608 # names are quoted
+            f"UPDATE {self._table_name} SET {column} = <value> WHERE {column} IS NULL;",  # noqa: S608 # names are quoted
         )
 
     @property
@@ -46,7 +46,7 @@ class ColumnRepair:
         table, column = (_quote(name, "'") for name in (self._table_name, self.column))
         state = "atthasdef" if self.default else "NOT attnotnull"
         is_column = f"attrelid = pg_catalog.to_regclass({table}) AND attname = {column}"
-        return f"EXISTS (SELECT FROM pg_catalog.pg_attribute WHERE {is_column} AND {state})"  # nosec B608 # names are quoted
+        return f"EXISTS (SELECT FROM pg_catalog.pg_attribute WHERE {is_column} AND {state})"  # names are quoted
 
     @property
     def _table_name(self) -> str:
