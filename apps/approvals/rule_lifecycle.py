@@ -25,6 +25,7 @@ from apps.approvals.baseline.unreviewed import select_waived
 from apps.approvals.models import Rule
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
 from apps.approvals.permissions import get_role_names
+from apps.approvals.requests import StaleRequestError
 from apps.approvals.rules.descriptions import describe_rule, requires_approval
 from apps.approvals.rules.removed_approvers import require_team_of_one
 from apps.approvals.rules.validation import clean_rule
@@ -101,12 +102,22 @@ def retire_rule(rule: Rule, *, by: Person | System) -> Rule:
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Create, update or retire a rule after a second person has approved it."""
+    """Create, update or retire a rule after a second person has approved it.
+
+    Raises StaleRequestError if an update would replace a newer edit. No one has reviewed a merge of the two.
+    """
     organisation = by.organisation
     may(by, ADMINISTER, organisation).raise_if_denied()
     rule_id = UUID(arguments["rule"]) if arguments["rule"] else None
     fields = _deserialize_rule_fields(arguments["fields"]) if arguments["fields"] else None
-    _apply_change(_prepare_change(organisation, rule_id, fields), by)
+    change = _prepare_change(organisation, rule_id, fields)
+    base = _deserialize_rule_fields(arguments.get("base", {}))  # absent in requests from earlier versions
+    if any(_to_json_value(getattr(change.old_rule, name)) != value for name, value in base.items()):
+        raise StaleRequestError(
+            "The rule has changed since this request was made. Nothing was changed. Reject it, and ask the requester "
+            "to submit the change again."
+        )
+    _apply_change(change, by)
 
 
 def _prepare_change(
@@ -141,6 +152,7 @@ def _request_approval_if_needed(change: RuleChange, by: Person | System, action:
     # `apply_approved_change` receives these arguments once the change is approved.
     arguments = {
         "rule": str(change.old_rule.pk) if change.old_rule else "",
+        "base": _serialize_rule_fields(change.old_rule) if change.old_rule and change.new_rule else {},
         "fields": _serialize_rule_fields(change.new_rule) if change.new_rule else {},
     }
     # Approving a restore or destructive action in production takes a stronger ("elevated") permission than APPROVE.

@@ -276,13 +276,18 @@ def test_removing_the_approvers_sso_group_starts_the_cooldown(admin: Person, app
 # --- rules that change while a request is pending -------------------------------------------------------------------
 
 
-def test_approval_applies_the_reviewed_definition_after_another_edit(admin: Person, approver: Person) -> None:
+def test_pending_edit_must_be_submitted_again_after_another_edit(admin: Person, approver: Person) -> None:
     environment = EnvironmentFactory(service=ServiceFactory(organisation=admin.organisation, slug="shop"))
     scope = {"service": "shop", "environment": environment.name}
     rule = add_rule(admin, STRICT_RULE, **scope)
     change_rule(rule, by=admin, rule_input={**WAIVER, **scope, "severities": ["P0"]})
     assert change_rule(rule, by=admin, rule_input={**STRICT_RULE, "name": "Everywhere"}).environment is None
 
+    outdated = get_open_request()
+    with raises_code("stale_plan"):
+        approve(outdated, approver)
+    cast_vote(outdated, Ballot("reject", outdated.content_hash, note="Outdated"), by=approver)
+    change_rule(rule, by=admin, rule_input={**WAIVER, **scope, "severities": ["P0"]})
     approve(get_open_request(), approver)
 
     rule = Rule.objects.get(pk=rule.pk)

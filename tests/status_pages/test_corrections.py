@@ -19,7 +19,9 @@ from apps.status_pages.updates.corrections import correct_update
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.approvals.support.second_accounts import approve
 from tests.communications.support.paging_routes import deliver
+from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 
 ORIGINAL_TEXT, CORRECTED_TEXT = "Northwind cannot see thier invoices.", "Some clients cannot see their invoices."
@@ -74,3 +76,20 @@ def test_correction_reaches_original_destinations(incident, ian, slack, provider
     assert (ORIGINAL_TEXT in str(slack.list_messages()), CORRECTED_TEXT in str(slack.list_messages())) == (False, True)
     notes = [entry for entry in provider_simulators.journal("pagerduty") if entry["path"].endswith("/notes")]
     assert re.search(r"changed the title to \S+Invoices are empty", str(notes))
+
+
+def test_approved_correction_does_not_undo_a_newer_one(incident, ian):
+    cleo = PersonFactory(organisation=incident.organisation, roles=["client-success-lead"])
+    update = post_update(incident, by=ian, audience="public", text=ORIGINAL_TEXT)
+    Rule.objects.create(
+        organisation=incident.organisation,
+        name="Review external messages",
+        kinds=["message.external"],
+        required_approvers={"all_of": ["client-success-lead"]},
+    )
+    outdated = correct_update(update, by=ian, text="Northwind cannot see their invoices.")
+    approve(correct_update(update, by=ian, text=CORRECTED_TEXT), cleo)
+    with raises_code("stale_plan"):
+        approve(outdated, cleo)
+    approve(correct_update(update, by=ian, text="Invoices are unavailable."), cleo)
+    assert Update.objects.get().text == "Invoices are unavailable."

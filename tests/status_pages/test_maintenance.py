@@ -25,6 +25,7 @@ from apps.status_pages.subscribers.maintenance_notifications import notify_of_ma
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
+from tests.approvals.support.second_accounts import approve
 from tests.communications.support.subscribing import ADA, deliver, list_emails
 from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
@@ -188,3 +189,22 @@ def test_maintenance_in_progress_is_not_displaced_by_upcoming_maintenance(client
         for _ in range(60)
     )
     assert client.get(f"{PAGE}banner.json").json()["state"] == "maintenance"
+
+
+def test_approved_revision_does_not_undo_a_newer_one(portal, ian):
+    cleo = PersonFactory(organisation=portal.organisation, roles=["client-success-lead"])
+    original = build_announcement(portal)
+    maintenance = lifecycle.announce(portal.organisation, original, by=ian)
+    Rule.objects.create(
+        organisation=portal.organisation,
+        name="Review external messages",
+        kinds=["message.external"],
+        required_approvers={"all_of": ["client-success-lead"]},
+    )
+    renamed = replace(original, title="Migration")
+    outdated = lifecycle.revise(maintenance, renamed, by=ian)
+    approve(lifecycle.revise(maintenance, replace(original, ends_at=original.ends_at + HOUR), by=ian), cleo)
+    with raises_code("stale_plan"):
+        approve(outdated, cleo)
+    approve(lifecycle.revise(maintenance, renamed, by=ian), cleo)
+    assert Maintenance.objects.get().title == "Migration"

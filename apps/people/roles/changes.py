@@ -19,6 +19,7 @@ from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleAssignment, Substitute
 from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.permissions import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label, may
+from apps.core.editing.merge import Merger
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -69,7 +70,13 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
     gained_permissions = _get_effective_gain(role, added_permissions)  # empty if no one can use the role
 
     # `apply_approved_change` receives these arguments once the change is approved.
-    arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(permission_codes)}
+    arguments = {
+        "role": str(role.pk),
+        "name": name,
+        "duties": duties,
+        "rights": sorted(permission_codes),
+        "base": {"name": role.name, "duties": role.duties},
+    }
     change = SensitiveChange(
         action="role.change",
         subject=role,
@@ -87,10 +94,20 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
 
 
 def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Change the role after a second person has approved it."""
+    """Change the role after a second person has approved it, keeping newer changes to its name and duties."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
-    _apply_change(role, arguments["name"], arguments["duties"], arguments["rights"], by)
+    stored = {"name": role.name, "duties": role.duties}
+    base = arguments.get("base", stored)  # requests from earlier versions have none
+    merger = Merger()
+    merged = merger.merge(base, {name: arguments[name] for name in stored}, stored)
+    if merger.conflicts:
+        raise ApplicationError(
+            "The role's name or duties have changed since this request was made. Nothing was changed. Reject it, and "
+            "ask the requester to submit the change again.",
+            code="stale_plan",
+        )
+    _apply_change(role, merged["name"], merged["duties"], arguments["rights"], by)
 
 
 def _apply_change(role: Role, name: str, duties: str, permission_codes: Iterable[str], by: Person | System) -> Role:

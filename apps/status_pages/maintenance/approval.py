@@ -12,7 +12,7 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import Principal
 from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.requests import Fact
+from apps.approvals.requests import Fact, StaleRequestError
 from apps.approvals.rules import PolicyDecision, evaluate_policy
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import ReleaseWindow
@@ -59,6 +59,8 @@ def request_approval(
     content = {name: _to_json_value(value) for name, value in fields.items()}
     content["maintenance"] = str(maintenance.pk) if maintenance else None
     content["window"] = str(window.pk) if window else None
+    if maintenance:
+        content["base_revision"] = maintenance.revision
     open_requests = ApprovalRequest.objects.filter(
         organisation=organisation, kind=KIND, state=ApprovalState.OPEN, requester=by
     )
@@ -86,7 +88,8 @@ def request_approval(
 def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Publish exactly the approved announcement, attributed to its author.
 
-    Raises ApplicationError if it has ended, a component was removed or archived, or the maintenance was cancelled.
+    Raises ApplicationError if it has ended, a component was removed or archived, or the maintenance was cancelled or
+    revised.
     """
     pending = PendingMaintenance.objects.select_related("author", "organisation").get(approval_request=approval_request)
     announcement = Announcement(
@@ -114,6 +117,12 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
     maintenance = queryset.get(pk=pending.maintenance_id)
     if maintenance.cancelled_at:
         raise ApplicationError("The maintenance has been cancelled. Nothing was changed.")
+    # Requests from earlier versions have no base revision.
+    if pending.fields.get("base_revision", maintenance.revision) != maintenance.revision:
+        raise StaleRequestError(
+            "The maintenance has been edited since this request was made. Nothing was changed. Reject it, and ask the "
+            "requester to submit the change again."
+        )
     save_revision(maintenance, announcement, by=pending.author)
 
 

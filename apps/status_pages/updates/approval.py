@@ -19,7 +19,7 @@ from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import FULL_VISIBILITY, Principal, list_roles_with_permission
 from apps.approvals import requests
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.requests import Fact, get_unsatisfiable_reason
+from apps.approvals.requests import Fact, StaleRequestError, get_unsatisfiable_reason
 from apps.approvals.rules import PolicyDecision, SubjectPolicy, describe_requirement, evaluate_policy, expand_slots
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.core.ids import new_id
@@ -168,6 +168,11 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
     incident = lock_incident(pending_update.incident_id, pending_update.organisation_id)
     if pending_update.corrects_id:
         original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
+        if original.corrected_at and original.corrected_at > pending_update.created_at:
+            raise StaleRequestError(
+                "The update has been edited since this request was made. Nothing was changed. Reject it, and ask the "
+                "requester to submit the change again."
+            )
         apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
     fields: dict[str, str | bool] = {
