@@ -32,6 +32,7 @@ from rollback_portal.client import incidents as cli
 from rollback_portal.client.api_client import UsageError
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.editor_pages import read_post_forms
 from tests.incidents.factories import (
     IncidentFactory,
     create_live_deployment,
@@ -302,3 +303,13 @@ def test_update_needs_the_approval_that_any_affected_environment_requires(enviro
     approve_configuration()
     assert get_required_approval(IncidentFactory(environment=environment), "public") is None
     assert get_required_approval(incident, "public") is not None
+
+
+def test_stale_impact_form_does_not_add_a_removed_environment(environment, billing, ian, browser_for) -> None:
+    incident, browser = IncidentFactory(environment=environment), browser_for(ian)
+    scope_changes.set_impacts(incident, [ImpactChange(billing)], by=ian)
+    page = browser.get(reverse("incidents:environments", args=[incident.pk]))
+    [form] = [form for form in read_post_forms(page.text) if form.action.endswith(f"{billing.pk}/impact/")]
+    scope_changes.remove_environment(incident, billing, by=ian)
+    assert browser.post(form.action, form.data).status_code == 409
+    assert scope.get_environments(Incident.objects.get(pk=incident.pk)) == [environment]

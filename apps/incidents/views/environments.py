@@ -103,8 +103,14 @@ def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpRespo
     """Set an environment's impact, or mark it as recovered."""
     incident = get_internal_incident(request, pk)
     environment = _get_environment(request, environment_id)
+    may_lead(request.person, incident).raise_if_denied()
+    may_declare(request.person, environment).raise_if_denied()
     rows = {row.environment_id: row for row in scope.list_affected_environments(incident)}
-    form = _build_impact_form(incident, rows.get(environment.pk), request.POST)
+    if environment.pk not in rows:
+        raise ApplicationError(
+            f"This incident no longer affects {environment}. Nothing was changed. To set an impact, add it again."
+        )
+    form = _build_impact_form(incident, rows[environment.pk], request.POST)
     if form.conflicts:
         cancel_url = reverse("incidents:environments", args=[pk])
         return render_conflict(request, form, title=f"Impact on {environment}", cancel_url=cancel_url)
@@ -155,14 +161,12 @@ def _get_environment(request: Request, environment_id: UUID) -> Environment:
     return get_or_404(Environment.objects.select_related("service"), request, pk=environment_id)
 
 
-def _build_impact_form(
-    incident: Incident, affected: AffectedEnvironment | None, data: QueryDict | None = None
-) -> ImpactForm:
+def _build_impact_form(incident: Incident, affected: AffectedEnvironment, data: QueryDict | None = None) -> ImpactForm:
     choices = _list_impact_choices(incident)
-    impact = affected.impact if affected else ""
+    impact = affected.impact
     if not incident.resolved_at:
         choices.append((RECOVERED, "Recovered"))
-        if affected and affected.recovered_at:
+        if affected.recovered_at:
             impact = RECOVERED
     form = ImpactForm(data, initial={"impact": impact})
     form.fields["impact"].widget.choices = choices
