@@ -39,7 +39,7 @@ from apps.people.users import is_email_configured, send_and_report
 from apps.providers.models import RunnerState
 from apps.providers.views import call_with_form_errors, get_tile_query, list_selectable_runners, search_tiles
 from apps.releases.targets import import_releases, list_importable_releases
-from apps.web.edits import edit_lock
+from apps.web.edits import INFRASTRUCTURE_LOCK, edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import resolve_reference
 
@@ -142,7 +142,7 @@ def create_approver(request: Request) -> HttpResponse:
 def update_monitoring(request: Request) -> HttpResponse:
     """Save an environment's paths, start-up time and schedule."""
     may(request.person, ADMINISTER).raise_if_denied()
-    with edit_lock(request):
+    with edit_lock(request, INFRASTRUCTURE_LOCK):
         environment = resolve_reference(Environment, request, "environment", pk=request.POST.get("environment", ""))
         form = EditMonitoringForm(environment, request.POST)
         if form.is_valid():

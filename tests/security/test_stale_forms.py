@@ -12,6 +12,7 @@ from django.urls import resolve
 from apps.approvals.models import Rule
 from apps.incidents.lifecycle.terms import set_clients
 from apps.incidents.models import Incident
+from apps.web.edits import DEFAULT_LOCK, INFRASTRUCTURE_LOCK
 from tests.approvals.baseline import approve_configuration
 from tests.editor_pages import OpenForm, read_post_forms
 from tests.security.path_parameters import build_path
@@ -92,7 +93,7 @@ def get_url(tenant, page: str) -> str:
 
 def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
     browser = open_browser(tenants[0])
-    edit_forms, other_forms = {}, set()
+    edit_forms, other_forms, selections = {}, set(), []
     for page in GET_ROUTES:
         url = get_url(tenants[0], page)
         response = browser.get(url)
@@ -103,10 +104,15 @@ def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
             path = urlsplit(urljoin(url, form.action)).path
             if "edit_base" in form.data:
                 edit_forms[path] = form.data
+                selections += re.findall(r'<(?:select|input[^>]*type="(?:checkbox|radio)")[^>]*>', form.html)
             elif "base" not in form.data and any(any(form.data[name]) for name in form.data.keys() - hidden_names):
                 other_forms.add(resolve(path).view_name)
     assert len(edit_forms) >= len(EDITS)
+    assert selections
+    restorable = [tag for tag in selections if 'autocomplete="off"' not in tag]
+    assert not restorable, f"The Back button would restore outdated values in {restorable}"
 
+    locks = [f"{name}:{tenants[0].organisation.pk}" for name in (DEFAULT_LOCK, INFRASTRUCTURE_LOCK)]
     parameters = []
 
     def record_parameters(execute, sql, params, *args):
@@ -119,7 +125,7 @@ def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
             response = browser.post(path, data)
         assert response.status_code < 500
         assert "panel conflict" not in response.text, path
-        assert f"edit:{tenants[0].organisation.pk}" in parameters, f"{path} does not take the edit lock"
+        assert any(lock in parameters for lock in locks), f"{path} does not take the edit lock"
     unlisted = sorted(other_forms - FORMS_WITH_DEFAULTS)
     assert not unlisted, f"Extend EditForm, unless these forms edit no stored object: {unlisted}"
 

@@ -2,14 +2,17 @@
 
 import pytest
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.approvals.rule_lifecycle import create_rule
 from apps.people.on_call.rotations import set_rotation
+from rollback_portal.sdk.network import egress_policy
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.editor_pages import OpenForm
-from tests.racing import race_pool
+from tests.incidents.factories import IncidentFactory
+from tests.racing import WAIT_TIMEOUT_SECONDS, race_pool
 
 
 @pytest.fixture
@@ -114,3 +117,39 @@ def test_save_waits_for_an_uncommitted_change_and_keeps_it(ada, environment, sou
         pool.run_overlapping(changes[source], lambda: second.save(verification_minutes="7"))
     environment.refresh_from_db()
     assert (environment.requires_rollback_readiness, environment.verification_minutes) == (True, 7)
+
+
+def test_requirement_whose_only_choice_was_archived_is_not_dropped_silently(ada, environment):
+    staging = EnvironmentFactory(service=environment.service, name="staging", kind="staging")
+    edited, untouched = open_environment(ada), open_environment(ada)
+    environment.service.environments.filter(pk=staging.pk).update(archived_at=timezone.now())
+    assert untouched.save() == 302
+    assert edited.save(requires_verification_in=staging.pk, verification_minutes="7") == 422
+    assert "no longer available" in edited.html
+    assert edited.save() == 302
+    environment.refresh_from_db()
+    assert environment.verification_minutes == 7
+
+
+def test_form_of_a_renamed_environment_keeps_the_new_name(ada, environment):
+    form = open_environment(ada)
+    patch_environment(make_api_client(ada), name="live")
+    assert form.save(verification_minutes="7") == 302
+    environment.refresh_from_db()
+    assert (environment.name, environment.verification_minutes) == ("live", 7)
+
+
+@pytest.mark.django_db(transaction=True)
+def test_slow_url_validation_does_not_block_an_incident_edit(ada, rae, environment, monkeypatch):
+    incident = IncidentFactory(environment=EnvironmentFactory(service__organisation=ada.organisation), severity="P2")
+    settings_form = open_environment(ada)
+    severity_form = OpenForm(sign_in(rae), reverse("incidents:update_severity", args=[incident.pk]), "severity")
+    with race_pool(1) as pool:
+
+        def edit_during_lookup(*args, **kwargs):
+            assert pool.executor.submit(severity_form.save, severity="P0").result(WAIT_TIMEOUT_SECONDS) == 302
+
+        monkeypatch.setattr(egress_policy, "validate_url", edit_during_lookup)
+        assert settings_form.save(public_url="http://127.0.0.1:9") == 302
+    incident.refresh_from_db()
+    assert incident.severity == "P0"

@@ -60,6 +60,16 @@ class EditForm(forms.Form):
 
     _conflicts: tuple[FieldConflict, ...] = ()
 
+    def __getitem__(self, name: str) -> forms.BoundField:
+        """Return the field, and keep the browser from restoring a selection.
+
+        After Back, Chromium loads a new base but restores even untouched selections, which would then count as edits.
+        """
+        field = super().__getitem__(name)
+        if isinstance(field.field.widget, forms.CheckboxInput | forms.Select | forms.RadioSelect):
+            field.field.widget.attrs["autocomplete"] = "off"
+        return field
+
     @property
     def conflicts(self) -> tuple[FieldConflict, ...]:
         """The conflicting fields. Reading this validates the form."""
@@ -75,10 +85,12 @@ class EditForm(forms.Form):
 
     def full_clean(self) -> None:
         """Merge the stored values into the data, and validate the result."""
+        base: dict[str, str] = {}
         if isinstance(self.data, QueryDict):
             data = self.data.copy()
             if BASE_INPUT in data:
-                self._merge_into(data, dict(parse_qsl(str(data[BASE_INPUT]))))
+                base = dict(parse_qsl(str(data[BASE_INPUT])))
+                self._merge_into(data, base)
             else:
                 self._copy_stored(data, (self.fields.keys() & self.keep_if_omitted) - data.keys())
             self.data = data
@@ -86,6 +98,11 @@ class EditForm(forms.Form):
         for conflict in self._conflicts:
             message = "Changed while you were editing. Compare the values above."
             self.add_error(conflict.field_name, forms.ValidationError(message, code="changed_meanwhile"))
+        if any(self._is_removed_field_changed(name, base[name]) for name in base.keys() - self.fields.keys()):
+            message = (
+                "A field that you changed is no longer available. Nothing was saved. Check the form and save again."
+            )
+            self.add_error(None, forms.ValidationError(message, code="field_removed"))
 
     def clean(self) -> dict[str, Any] | None:
         """Keep unchanged times exact. Their inputs have no seconds, and are ambiguous when DST ends."""
@@ -117,6 +134,13 @@ class EditForm(forms.Form):
                 label = key if key in self.field_groups else self.get_conflict_label(key)
                 texts = self._describe(names, submitted), self._describe(names, stored)
                 self._conflicts += (FieldConflict(names[0], label, *texts),)
+
+    def _is_removed_field_changed(self, name: str, base_hash: str) -> bool:
+        """Return True if the user changed a field that has since left the form, for example with its last choice."""
+        if not isinstance(self.data, QueryDict) or self.add_prefix(name) not in self.data:
+            return False
+        values = normalise(forms.Field(), self.data.getlist(self.add_prefix(name)))
+        return _hash({name: values} if values else {}) != base_hash
 
     def get_conflict_label(self, name: str) -> str:
         return str(self[name].label)

@@ -27,7 +27,7 @@ from apps.deployments.services.runner_assignments import list_assigned_runners
 from apps.deployments.views.forms import EditEnvironmentForm, EditServiceForm, EnvironmentForm, ServiceForm
 from apps.deployments.views.lookup import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.providers.models import Connection
-from apps.web.edits import with_edit_lock
+from apps.web.edits import with_edit_lock, with_infrastructure_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -103,7 +103,7 @@ def create_environment(request: Request, slug: str) -> HttpResponse:
 @require_http_methods(["GET", "POST"])
 @sensitive_post_parameters("monitoring_headers")
 @redirect_if_renamed
-@with_edit_lock
+@with_infrastructure_lock
 def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
     """Edit an environment's name, public URL, monitoring settings and connections."""
     permissions.may_manage_services(request.person).raise_if_denied()

@@ -109,7 +109,7 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
     if request.method == "GET":
         return render_action_form(request, incident, AffectedForm(incident=incident), "Set components and clients")
     form = AffectedForm(request.POST, incident=incident)
-    if form.conflicts:
+    if form.conflicts or form.non_field_errors():
         return render_action_form(request, incident, form, "Set components and clients")
     if not form.is_valid():
         raise InvalidInputError("Select components and clients from the list. Nothing was changed.", field="parts")

@@ -24,7 +24,7 @@ from apps.providers.connections import (
 from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
 from apps.web import rest_api
-from apps.web.edits import with_edit_lock
+from apps.web.edits import with_infrastructure_lock
 from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.app_manifest import AppManifest
 
@@ -180,7 +180,7 @@ def get_app_manifest(request: Request, id: str) -> AppManifestResponse:
 
 
 @router.patch("/connections/{id}", response=ConnectionResponse, summary="Update a connection")
-@with_edit_lock
+@with_infrastructure_lock
 def change_connection(request: Request, id: str, body: ConnectionChange) -> ConnectionResponse:
     """Updates the name, URL, settings, runner or credentials.
 

@@ -41,7 +41,7 @@ from apps.providers.views.forms import (
     build_check_forms,
 )
 from apps.providers.views.runner_forms import list_selectable_runners
-from apps.web.edits import edit_lock
+from apps.web.edits import INFRASTRUCTURE_LOCK, edit_lock
 from apps.web.requests import Request
 from rollback_portal.sdk.contract import Provider
 
@@ -157,7 +157,7 @@ def request_credential_release(request: Request, connection_id: str) -> HttpResp
 def edit_connection(request: Request, connection_id: str) -> HttpResponse:
     """Update a connection's name, URL and settings, and recheck it if needed."""
     permissions.may_connect(request.person).raise_if_denied()
-    with edit_lock(request):
+    with edit_lock(request, INFRASTRUCTURE_LOCK):
         connection = get_object_or_404(visible_connections(request), pk=connection_id)
         if request.method == "POST":
             require_recent_sign_in(request, next_url=request.path)

@@ -17,7 +17,7 @@ from apps.providers.connections import field_mapping, lifecycle
 from apps.providers.models import Connection
 from apps.providers.views.connections import visible_connections
 from apps.providers.views.forms import EditConnectionForm, call_with_form_errors
-from apps.web.edits import edit_lock
+from apps.web.edits import INFRASTRUCTURE_LOCK, edit_lock
 from apps.web.requests import Request
 
 MAX_PREVIEWED_ALERTS = 10
@@ -70,7 +70,7 @@ def edit_field_mapping(request: Request, connection_id: str) -> HttpResponse:
     """
     permissions.may_connect(request.person).raise_if_denied()
     updated_connection = None
-    with edit_lock(request):
+    with edit_lock(request, INFRASTRUCTURE_LOCK):
         connection = get_object_or_404(visible_connections(request), pk=connection_id)
         field_mapping.require_field_mapping(connection)
         form = FieldMappingForm(connection, request.POST or None)

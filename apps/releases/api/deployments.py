@@ -47,7 +47,7 @@ from apps.releases.tracking.registration import poll_and_register
 from apps.releases.views.service_page import get_traffic_split
 from apps.web import rest_api
 from apps.web.bulk_import import OPENAPI_REQUEST_BODY, DatedImportOptions, ImportResponse, handle_import
-from apps.web.edits import with_edit_lock
+from apps.web.edits import with_infrastructure_lock
 from apps.web.requests import Request
 
 EnvironmentResponseT = TypeVar("EnvironmentResponseT", bound=EnvironmentResponse)
@@ -224,7 +224,7 @@ def create_environment(request: Request, slug: str, body: NewEnvironment) -> Sta
 
 
 @router.patch("/services/{slug}/environments/{name}", response=EnvironmentResponse, summary="Update an environment")
-@with_edit_lock
+@with_infrastructure_lock
 def change_environment(request: Request, slug: str, name: str, body: EnvironmentChange) -> EnvironmentResponse:
     """Requires the `admin` scope. Plans that are already approved keep their original connections.
 
