@@ -57,5 +57,6 @@ def describe(field: forms.Field, values: list[str]) -> str:
         return "\n".join(choice.text if choice else f"Unknown {field.picker.noun}" for choice in choices)
     if isinstance(field, forms.DateTimeField):
         return "".join(values).replace("T", " ", 1)
-    labels = {str(value): str(label) for value, label in flatten_choices(getattr(field.widget, "choices", ()))}
+    options: list[tuple[object, object]] = list(flatten_choices(getattr(field.widget, "choices", ())))
+    labels = {str(value): str(label) for value, label in options}
     return "\n".join(labels.get(value, value) for value in values or [""])

@@ -94,7 +94,7 @@ def _is_user_object(catalogue: str, oid: str) -> str:
     return f"""NOT EXISTS (
         SELECT FROM pg_depend WHERE classid = '{catalogue}'::regclass AND objid = {oid} AND objsubid = 0
         AND (deptype = 'e' OR deptype = 'i' AND refclassid <> 'pg_class'::regclass) OFFSET 0
-    )"""  # built from constants
+    )"""
 
 
 def _is_failed(tool: MigrationTool) -> str:
