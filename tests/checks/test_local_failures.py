@@ -142,3 +142,23 @@ def test_database_is_down_only_if_the_portal_has_a_route_to_it(allow_loopback, u
     with pytest.raises(NotSentError) as raised, open_connection(config, time.monotonic() + 30, requires_scripts=False):
         pass
     assert isinstance(raised.value, DatabaseUnreachableError) is has_route
+
+
+@pytest.mark.parametrize("has_route", [True, False])
+@pytest.mark.parametrize("methods", [["connect"], ["send", "sendall"], ["recv", "recv_into"]])
+def test_timeout_counts_only_if_the_route_still_exists(is_measured, monkeypatch, methods, has_route):
+    class SilentSocket(socket.socket):
+        """Times out in `methods`."""
+
+    def connect(endpoint, *args, **kwargs):
+        if "connect" in methods:
+            raise TimeoutError
+        return SilentSocket(fileno=create_connection(listener.getsockname()).detach())
+
+    for method in methods:
+        setattr(SilentSocket, method, Mock(side_effect=TimeoutError))
+    create_connection = socket.create_connection
+    monkeypatch.setattr(socket, "create_connection", connect)
+    monkeypatch.setattr(socket.socket, "connect_ex", lambda *args: 0 if has_route else errno.ENETUNREACH)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        assert is_measured() is has_route

@@ -25,8 +25,18 @@ def is_local_error(error: OSError) -> bool:
 
 
 def is_local_connect_error(error: OSError, address: str, port: int) -> bool:
-    """Like `is_local_error`, but tell a dead host from a missing route, which can have the same error number."""
-    return is_local_error(error) or (error.errno in HOST_DOWN_ERRNOS and is_unroutable(address, port))
+    """Like `is_local_error`, but tell a dead host from a missing route, which can cause the same error."""
+    is_ambiguous = isinstance(error, TimeoutError) or error.errno in HOST_DOWN_ERRNOS
+    return is_unroutable(address, port) if is_ambiguous else is_local_error(error)
+
+
+def is_local_socket_error(error: OSError, connection: socket.socket) -> bool:
+    """Like `is_local_connect_error`, for an open connection. Without a route, it accepts a write and then times out."""
+    try:
+        address, port, *_ = connection.getpeername()
+    except OSError:  # it was reset or closed
+        return is_local_error(error)
+    return is_local_connect_error(error, address, port)
 
 
 def is_unroutable(address: str, port: int) -> bool:

@@ -24,7 +24,7 @@ from rollback_portal.runner.network.http_messages import (
     Url,
     parse_url,
 )
-from rollback_portal.runner.network.local_errors import is_local_error
+from rollback_portal.runner.network.local_errors import is_local_error, is_local_socket_error
 from rollback_portal.runner.protocol import Job, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 
@@ -146,11 +146,11 @@ def _probe(base: Url, tls_context: ssl.SSLContext | None, method: str, url_text:
     request = RoutedRequest(method, url_text, HEADERS, max_response_bytes=MAX_RESPONSE_BYTES)
     try:
         return ProbeOutcome(connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds))
-    except TimeoutError:
-        return ProbeOutcome(error=f"{url.endpoint} did not respond within {TIMEOUT_SECONDS:g}s.")
     except (OSError, ValueError, http.client.HTTPException) as error:
-        if isinstance(error, OSError) and is_local_error(error):
+        if isinstance(error, OSError) and is_local_socket_error(error, connection.socket):
             return ProbeOutcome(error=f"The runner's network failed ({error.strerror or error}).", is_unknown=True)
+        if isinstance(error, TimeoutError):
+            return ProbeOutcome(error=f"{url.endpoint} did not respond within {TIMEOUT_SECONDS:g}s.")
         return ProbeOutcome(error=f"{url.endpoint} closed the connection before the response was complete.")
     finally:
         connection.close()

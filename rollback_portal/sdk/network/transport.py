@@ -21,7 +21,7 @@ from typing import Any
 
 import httpcore
 
-from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error, is_local_error
+from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error, is_local_socket_error
 from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 
 logger = logging.getLogger(__name__)
@@ -84,11 +84,11 @@ current_exchange: ContextVar[Exchange] = ContextVar("exchange")
 
 
 @contextmanager
-def _raise_local_errors(is_local: Callable[[OSError], bool] = is_local_error) -> Iterator[None]:
+def _raise_local_errors(is_local: Callable[[OSError], bool]) -> Iterator[None]:
     """Replace httpcore's error with LocalNetworkError if the system error behind it is this machine's."""
     try:
         yield
-    except httpcore.NetworkError as error:
+    except (httpcore.NetworkError, httpcore.TimeoutException) as error:
         if isinstance(error.__cause__, OSError) and is_local(error.__cause__):
             raise LocalNetworkError(error.__cause__.strerror or str(error)) from None
         raise
@@ -103,7 +103,7 @@ class GuardedStream(httpcore.NetworkStream):
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
         """Read available bytes within the exchange's deadline."""
         exchange = current_exchange.get()
-        with _raise_local_errors():
+        with _raise_local_errors(self._is_local_error):
             data = self.stream.read(max_bytes, exchange.get_timeout(timeout, httpcore.ReadTimeout))
         if data:
             self._time_server(exchange)
@@ -114,9 +114,12 @@ class GuardedStream(httpcore.NetworkStream):
         exchange = current_exchange.get()
         seconds = exchange.get_timeout(timeout, httpcore.WriteTimeout)
         exchange.begin_sending()
-        with _raise_local_errors():
+        with _raise_local_errors(self._is_local_error):
             self.stream.write(buffer, seconds)
         self._time_server(exchange)
+
+    def _is_local_error(self, error: OSError) -> bool:
+        return is_local_socket_error(error, self.stream.get_extra_info("socket"))
 
     def _time_server(self, exchange: Exchange) -> None:
         if exchange.server_timeout is not None:
@@ -131,7 +134,7 @@ class GuardedStream(httpcore.NetworkStream):
     ) -> httpcore.NetworkStream:
         """Start TLS, verifying the requested hostname rather than the IP address."""
         seconds = current_exchange.get().get_timeout(timeout, httpcore.ConnectTimeout)
-        with _raise_local_errors():
+        with _raise_local_errors(self._is_local_error):
             return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
 
     def get_extra_info(self, info: str) -> object:

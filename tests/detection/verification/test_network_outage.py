@@ -5,6 +5,8 @@ import errno
 import pytest
 
 from apps.health.models import ReleaseObservation
+from apps.releases.marking import mark_good, mark_unfit
+from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.verification import observations
 from tests.checks.support.network import fail_connections
 
@@ -52,3 +54,33 @@ def test_repeats_are_limited(team, outage, monkeypatch):
     team.run(release, step=60)
     outage.clear()
     assert team.run(release, 1).state == "inconclusive"
+
+
+@pytest.mark.parametrize(("status", "state"), [(200, "verified"), (500, "failed")])
+def test_outage_within_the_window_does_not_change_the_verdict(team, monkeypatch, status, state):
+    release = team.deploy("v1")
+    team.run(release, 30)
+    outage = fail_connections(monkeypatch, {"127.0.0.1": errno.ENETUNREACH})
+    assert team.run(release, 60).state == "pending"
+    outage.clear()
+    team.site.status = status
+    assert team.run(release, 180).state == state
+
+
+def test_archived_environment_is_not_requested_again(team, outage):
+    release = team.deploy("v1")
+    team.run(release, step=60)
+    team.configure(archived_at=team.now)
+    outage.clear()
+    assert (team.run(release, 1).state, team.site.request_count) == ("inconclusive", 0)
+    assert not ReleaseObservation.objects.exclude(retry_at=None).exists()
+
+
+@pytest.mark.parametrize(("mark", "is_good"), [(mark_good, True), (mark_unfit, False)])
+def test_repeat_keeps_the_mark_of_a_user(team, outage, mark, is_good):
+    release = team.deploy("v1")
+    team.run(release, step=60)
+    mark(release, by=team.admin, reason="Tested by hand")
+    outage.clear()
+    assert team.run(release).state == "verified"
+    assert get_eligibility(release).is_known_good is is_good
