@@ -32,6 +32,7 @@ from apps.releases.identity import (
     ReleaseIdentity,
     Resolution,
     describe_ambiguity,
+    has_same_code,
     list_commit_candidates,
     parse_name,
 )
@@ -167,7 +168,7 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
 def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     """Return advice for a blocked release, suggesting a digest or commit if the requested name is ambiguous."""
     name = resolution.name
-    marked = "that release" if verdicts[0].deployment in resolution.similar else name
+    marked = "that release" if _is_only_similar(resolution, verdicts[0]) else name
     advice = f"Release the fix as a new version, or mark {marked} as known good again with a reason."
     digests = {ReleaseIdentity.load(deployment).digest for deployment in resolution.candidates}
     digests.discard("")  # from deployments without an image digest
@@ -203,14 +204,24 @@ def _describe_subject(resolution: Resolution, verdict: Verdict) -> str:
     """
     name, deployment = resolution.name, verdict.deployment
     is_other_image = name.digest and not name.has_digest(ReleaseIdentity.load(deployment).digest)
-    if is_other_image:
+    if is_other_image and not _is_only_similar(resolution, verdict):
         release = "a release" if verdict.is_redacted else deployment.version
         return f"{name} has the same code as {release}, which"
+    if _is_only_similar(resolution, verdict):
+        release = "a release that" if verdict.is_redacted else f"{deployment.version}, which"
+        return f"{name} may be another name for {release}"
     if verdict.is_redacted or name.has_same_label(parse_name(deployment.version)):
         return str(name)
-    if deployment in resolution.similar:
-        return f"{name} may be another name for {deployment.version}, which"
     return f"{name}, deployed as {deployment.version},"
+
+
+def _is_only_similar(resolution: Resolution, verdict: Verdict) -> bool:
+    """Return True if only a similar name links the requested release to the one that has the verdict."""
+    if ReleaseIdentity.from_deployment(verdict.deployment).has_same_label_or_commit(resolution.name):
+        return False
+    return not any(
+        has_same_code(verdict.deployment, match) for match in (*resolution.matches, *resolution.other_builds)
+    )
 
 
 def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[ScopedText]:

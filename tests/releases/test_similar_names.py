@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 from django.utils import timezone
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Release
 from apps.releases.gate.lookup import is_release
 from apps.releases.identity.linking import link_pending_deployments
 from apps.releases.identity.names import parse_name
@@ -19,11 +19,20 @@ from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import make_api_client
+from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
-from tests.releases.support.builds import COMMIT, deploy, deploy_old, roll_back
+from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
 from tests.releases.support.gate_names import ask
 from tests.releases.support.redeploy import cast_vote, request_redeploy
-from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, tess, us
+from tests.releases.support.release_verdicts import (
+    _every_release_has_a_plan,
+    check_gate,
+    create_scoped_user,
+    eu,
+    staging,
+    tess,
+    us,
+)
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 SIMILAR = [
@@ -34,10 +43,16 @@ SIMILAR = [
     ("1.4.0", "canary-1.4.0"),
     ("1.4.0 (45)", "1.4.0 (46)"),
     ("api:1.4.0", "web:1.4.0"),
+    ("acme/shop-staging:41", "acme/shop-production:41"),
+    ("1.4.0-RC1", "1.4.0-rc1"),
+    ("@acme/api@1.4.0", "1.4.0"),
     ("1.4.0-deadbeef", "1.5.0-deadbeef"),
 ]
 UNRELATED = [
     ("2026-03-02T09:15:12+00:00", "2026-03-03T14:40:47+00:00"),
+    ("Mon Mar 2 09:15:12 UTC 2026", "Tue Mar 3 09:15:12 UTC 2026"),
+    ("blue.example:8080", "green.example:8080"),
+    ("1234567", "12345678"),
     ("nightly:5", "weekly:5"),
     ("20260302a", "20260302"),
 ]
@@ -46,6 +61,12 @@ UNRELATED = [
 def get_verification(person, version, **query):
     query |= {"service": "portal", "environment": "staging", "version": version}
     return make_api_client(person, "read").get("/api/v1/verification", query)
+
+
+def upgrade():
+    with connection.cursor() as cursor:
+        cursor.execute(import_module("apps.deployments.migrations.0036_relink_similar_names").RELINK_SQL)
+    link_pending_deployments()
 
 
 @pytest.fixture
@@ -118,9 +139,7 @@ def test_upgrade_splits_releases_that_were_joined_by_similar_names(eu):
     for version in ("release/1.4.0", "app:1.4.0"):
         deploy(eu, "", version, commit="")
     Deployment.objects.update(release=tagged.release)
-    with connection.cursor() as cursor:
-        cursor.execute(import_module("apps.deployments.migrations.0036_relink_similar_names").RELINK_SQL)
-    link_pending_deployments()
+    upgrade()
     assert {deployment.version for deployment in tagged.release.deployments.all()} == {"1.4.0", "app:1.4.0"}
 
 
@@ -154,3 +173,56 @@ def test_timestamps_are_fixed_names_that_do_not_resemble_each_other():
         assert name.has_fixed_label, name
         assert not name.has_similar_label(other), (name, other)
         assert not name.has_same_number(other), (name, other)
+
+
+def test_name_that_only_mentions_a_commit_shares_its_marks_but_not_its_verification(gated, staging, us, ada, ivo):
+    deployment = mark_good(deploy(staging, ""), by=ivo, reason="Tested")
+    short = COMMIT[:8]
+    names = [f"{short}_hotfix", f"1.4.1.dev3+g{short}.d20260302", f"{short}..fe12dc34", f"revert-{short}"]
+    assert ask(ada, gated, f"main-{short}")["pass"]
+    for name in names:
+        assert not ask(ada, gated, name)["pass"], name
+        assert ask(ada, gated, name, commit=COMMIT)["pass"], name
+        assert get_verification(ada, name, commit=COMMIT).status_code == 200, name
+    mark_unfit(deployment, by=ivo, reason="Crashes")
+    assert all(check_gate(us, name) for name in names)
+
+
+def test_reference_identifies_a_deployment_with_a_similar_version(gated, staging, ada, ivo):
+    deployment = DeploymentFactory(environment=staging, version="1.4.0+45", reference="acme/app:1.4.0_45")
+    mark_good(deployment, by=ivo, reason="Tested")
+    assert ask(ada, gated, deployment.reference)["pass"]
+
+
+@pytest.mark.parametrize("repository", ["acme/shop24", "web01", "office365"])
+def test_build_number_after_a_numbered_repository_is_not_a_time(repository):
+    assert parse_name(f"{repository}:41").has_similar_label(parse_name("41"))
+
+
+@pytest.mark.parametrize("name", [COMMIT, f"1.4.0+45@{FIRST}"])
+def test_commit_and_digest_are_blocked_by_a_similar_name_that_has_neither(staging, eu, us, ivo, name):
+    deploy(staging, FIRST, "1.4.0+45")
+    mark_unfit(deploy(eu, SECOND, "app-v1.4.0+45", commit=""), by=ivo, reason="Another image")
+    assert check_gate(us, name) == ""
+
+    old, bad = deploy_old(eu), deploy(eu, "", "1.4.0_45", commit="")
+    roll_back(bad, old)
+    assert "mark that release as known good" in check_gate(us, name)
+    mark_good(bad, by=ivo, reason="It was not the cause")
+    assert check_gate(us, name) == ""
+
+
+def test_upgrade_forgets_a_date_that_was_read_as_a_commit(gated, staging, ada, ivo):
+    mark_good(deploy(staging, "", "20260302a", commit=""), by=ivo, reason="Tested")
+    Release.objects.update(key="commit:20260302a", commit="20260302a")
+    upgrade()
+    assert not ask(ada, gated, "20260302")["pass"]
+    assert ask(ada, gated, "20260302a")["pass"]
+
+
+def test_refusal_hides_a_similar_name_in_an_environment_that_the_user_cannot_see(gated, staging, us, ivo):
+    mark_good(deploy(staging, "", "1.4.0+private", commit=""), by=ivo, reason="Tested")
+    mark_unfit(deploy(us, "", "1.4.0_private", commit=""), by=ivo, reason="Crashes")
+    response = ask(create_scoped_user(gated), gated, "1.4.0")
+    assert "1.4.0 may be another name for a release that was" in " ".join(response["reasons"])
+    assert "private" not in str(response)

@@ -108,7 +108,7 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
         verdicts = _list_verdicts(environment, [*resolution.candidates, *resolution.other_builds])
         if name.digest:  # a newly built image is affected by faults in its code, but not by another image's bad build
             verdicts = _select_for_new_build(verdicts)
-    if verdicts:
+    if verdicts := verdicts or _list_similar_version_verdicts(environment, resolution):
         return verdicts
 
     # A rollback that changed only configuration yields no verdict above, because the code was not at fault. It still
@@ -118,6 +118,25 @@ def find_verdicts(environment: Environment, resolution: Resolution) -> list[Verd
         for deployment in resolution.candidates
         if deployment.environment_id == environment.pk and _was_label_rolled_back(deployment, name)
     ]
+
+
+def _list_similar_version_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:
+    """Return the verdicts on other spellings of the version that a commit, digest or reference stands for.
+
+    A deployment of "1.2.0_45" without a commit is not linked to the release "1.2.0+45", but may be the same build.
+    """
+    if resolution.name.number and not resolution.is_one_image:  # its other spellings are among the candidates
+        return []
+    identities = {match.version: ReleaseIdentity.load(match) for match in resolution.matches}
+    without_commit = Deployment.objects.filter(service=environment.service_id, commit="")
+    similar = [
+        deployment
+        for version, identity in identities.items()
+        if identity.version_number
+        for deployment in resolve(without_commit, parse_name(version), environment.pk).similar
+        if _has_similar_label(deployment, identity.name) and not identity.differs_from(ReleaseIdentity.load(deployment))
+    ]
+    return _list_verdicts(environment, similar) if similar else []
 
 
 def _list_known_image_verdicts(environment: Environment, resolution: Resolution) -> list[Verdict]:

@@ -25,13 +25,16 @@ IMAGE_ID_RE = re.compile(r"[0-9a-f]{12,128}")  # a digest without its algorithm,
 GIT_PREFIX_RE = re.compile(r"^(?:refs/tags/|tags/|refs/heads/)")
 GIT_SUFFIX_RE = re.compile(r"\^(?:\{(?:commit)?\}|0)$")
 IMAGE_TAG_RE = re.compile(r"(?P<repository>[^\sA-Za-z]*+[A-Za-z]\S*):(?P<tag>\w[\w.+-]*)", re.ASCII)
-TIME_OF_DAY_RE = re.compile(r"[\d _.T-]\d:[0-5]\d(?![\d./])")  # its colon does not start an image tag
+# The colon of a time does not start an image tag. The digits that end a word, as in "shop24:41", are not an hour.
+TIME_OF_DAY_RE = re.compile(r"(?:\b|[_T]|\dt|\d{4})\d?\d:[0-5]\d(?![\d./])")
 DATE_STAMP_RE = re.compile(r"20\d\d[01]\d[0-3]\d[0-9a-f]{0,9}", re.IGNORECASE)  # "20260302a" only looks like a hash
 PORTAL_SUFFIX_RE = re.compile(r" \([^()]*\)$")  # added by the portal to tell deployments with one version apart
 DIRTY_SUFFIX_RE = re.compile(r"[.+_-]dirty[\d.+_-]*$")
 DESCRIBE_RE = re.compile(r"(?P<tag>.+)-(?P<distance>\d+)-g(?P<commit>[0-9a-f]{7,64})")
 MARKED_HASH_RE = re.compile(r"(?:sha|git|commit)[-_.]([0-9a-f]{7,64})", re.IGNORECASE)
 EMBEDDED_HASH_RE = re.compile(r"(?<![a-z0-9])g?([0-9a-f]{7,64})(?![a-z0-9])")
+# GitLab names a revert "revert-1a2b3c4". Flux appends a Unix time, as in "main-1a2b3c4-1798347600".
+FINAL_HASH_RE = re.compile(rf"(?<!revert-){EMBEDDED_HASH_RE.pattern}(?:-\d{{10}})?$")
 PACKAGE_RE = re.compile(r"(?P<package>@?[A-Za-z][\w./-]*?)(?:@|[/_-](?=[vV]?\d+\.\d))(?P<version>[vV]?\d.*)", re.ASCII)
 NEUTRAL_PACKAGES = frozenset({"release", "releases", "rel", "version"})
 BRANCH_PREFIX_RE = re.compile(r"(?:hotfix|bugfix|fix|feature|feat|dependabot|renovate|revert|pre|rc|beta|alpha)\b")
@@ -73,6 +76,12 @@ class ReleaseName:
         return self.commit_hash or (self.text if is_commit_hash(self.text) else "")
 
     @property
+    def final_hash(self) -> str:
+        """The possible hash that ends the label, or "". Text after a hash, as in "1a2b3c4_fix", may mean other code."""
+        match = FINAL_HASH_RE.search(self.label.lower())
+        return match[1] if match and self.hashes else ""
+
+    @property
     def number_with_build(self) -> str:
         return f"{self.number}+{self.build}" if self.build else self.number
 
@@ -98,8 +107,11 @@ class ReleaseName:
 
     def has_similar_label(self, other: ReleaseName) -> bool:
         """Return True if both names may spell the same tag or version, such as "v1.2.0+45" and "1.2.0-45"."""
-        is_other_image = _conflict(self.repository.rpartition("/")[2], other.repository.rpartition("/")[2])
-        if is_other_image and self.label.isdecimal() and not self.hashes:  # "nightly:5" and "weekly:5" are unrelated
+        # Without a path, the prefix may not be an image repository: "nightly:5" and "weekly:5" are unrelated.
+        has_other_prefix = (
+            _conflict(self.repository, other.repository) and "/" not in self.repository + other.repository
+        )
+        if has_other_prefix and self.label.isdecimal() and not self.hashes:
             return False
         if (self.label and is_same_version(self.label, other.label)) or self.has_same_hash_label(other):
             return True

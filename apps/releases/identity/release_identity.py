@@ -181,7 +181,7 @@ class ReleaseIdentity:
         """Like `has_commit_of`, but one side must be known to be a commit. Two names can share any other hex string."""
         if name.is_modified:
             return False
-        return self.has_commit_of(name) if name.commit_hash else any(map(self.has_recorded_commit, name.hashes))
+        return self.has_commit_of(name) if name.commit_hash else self.has_recorded_commit(name.final_hash)
 
     def has_same_label_or_commit(self, name: ReleaseName) -> bool:
         return name.has_same_label(self.name) or self.has_certain_commit_of(name)

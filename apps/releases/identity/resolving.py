@@ -293,6 +293,7 @@ def _identifies(name: ReleaseName, candidate: _Candidate, environment_id: UUID |
     """Return True if the name is certainly the candidate's, and not only similar to it."""
     return (
         (name.has_fixed_label and name.has_same_label(candidate.identity.name))
+        or (name.has_fixed_label and name.text == candidate.deployment.reference)
         or candidate.identity.has_certain_commit_of(name)
         or _has_reference(name, candidate, environment_id)
     )
