@@ -21,6 +21,7 @@ from psycopg.sql import quote
 ExpressionBuilder = Callable[[], Combinable | Q]
 
 NAME_PREFIX = "orm_"
+MIN_INLINED_ROWS = 20  # starting a plan this many times costs about as much as planning it once
 # A STABLE function reads the caller's snapshot, and with the caller's privileges, so row-level security applies.
 DEFINITION_SQL = (
     "({pk_type}) RETURNS {result_type} LANGUAGE plpgsql STABLE SECURITY INVOKER "
@@ -48,6 +49,10 @@ class DatabaseFunction:
         Postgres then plans it with that query, but starts the plan once instead of once for each row.
         """
         return _InlinedCall(self)
+
+    def for_rows(self, row_count: int) -> Func:
+        """Return the call or the inlined body, whichever is faster for about this many rows."""
+        return self.inline() if row_count >= MIN_INLINED_ROWS else self()
 
     @cached_property
     def name(self) -> str:

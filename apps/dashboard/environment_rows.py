@@ -66,7 +66,7 @@ def build_rows(
     """Return a row for each environment, in order. Pass only environments whose releases the viewer may see."""
     verification_end = _select_verification_end()
     environments = Environment.objects.filter(pk__in=environment_ids).annotate(verification_ends_at=verification_end)
-    summaries = summarize_environments(environments)
+    summaries = summarize_environments(environments, expected_count=len(environment_ids))
     summaries.sort(key=lambda summary: environment_ids.index(summary.environment.pk))
     readiness_by_id = get_readiness_by_environment([summary.environment for summary in summaries], internal_visibility)
     # Show one rollback per environment. A started one sorts last, so it overwrites any proposal in the dictionary.

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 from uuid import UUID
 
+from apps.core.array_lookups import match_ids
 from apps.core.clock import is_recent
 from apps.deployments.models import Environment
 from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
@@ -43,7 +44,8 @@ def _get_measurement(watch: Watch, trigger: Trigger, now: datetime) -> Measureme
 
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
     """Yield an environment ID and the latest measurement for each monitored trigger that has an absolute threshold."""
-    watches = Watch.objects.filter(environment__in=environments, ended_at=None, checked_at__isnull=False)
+    in_environments = match_ids("environment", [environment.pk for environment in environments])
+    watches = Watch.objects.filter(in_environments, ended_at=None, checked_at__isnull=False)
     for watch in watches.select_related("playbook__published", "environment"):
         for trigger in list_triggers(watch):
             measurement = _get_measurement(watch, trigger, now)

@@ -14,6 +14,7 @@ from uuid import UUID
 
 from django.utils import timezone
 
+from apps.core.array_lookups import match_ids
 from apps.core.hooks import HookList
 from apps.deployments.models import Environment, list_crashing_processes
 from apps.health.samples import readings
@@ -173,9 +174,10 @@ def _iter_crash_measurements(
     loaded = [environment for environment in environments if "host_report" not in environment.get_deferred_fields()]
     # Long lists defer the report because it is large, so load only those that list a process.
     deferred_ids = {environment.pk for environment in environments} - {environment.pk for environment in loaded}
-    reporting = Environment.objects.filter(pk__in=deferred_ids, host_report__has_key="processes")
-    unstable = reporting.exclude(host_report__processes={})
-    for environment in (*loaded, *unstable.only("host_report", "live_since")):
+    if deferred_ids:
+        reporting = Environment.objects.filter(match_ids("pk", deferred_ids), host_report__has_key="processes")
+        loaded += reporting.exclude(host_report__processes={}).only("host_report", "live_since")
+    for environment in loaded:
         if names := list_crashing_processes(environment, now):
             subject = ", ".join(names) if len(names) <= MAX_NAMED_PROCESSES else f"{len(names)} processes"
             text = f"{subject} {pluralise(len(names), 'is', 'are')} crashing"

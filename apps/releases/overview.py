@@ -88,13 +88,13 @@ def get_production_environments(
     return environments.defer("host_report", "url_report", "version_endpoint", "service__description")
 
 
-def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
+def summarize_environments(environments: QuerySet[Environment], *, expected_count: int = 1) -> list[ProductionSummary]:
     """Return a summary for each environment, in order. At most two queries."""
     queryset = (
         environments.defer(None)  # load any fields that the caller deferred
         .select_related("service")
         .annotate(
-            rollback_target_id=_build_target_id(),
+            rollback_target_id=_build_target_id.for_rows(expected_count),
             open_pin=_build_pin_subquery(),
         )
     )
@@ -104,8 +104,10 @@ def summarize_environments(environments: QuerySet[Environment]) -> list[Producti
     for environment in loaded:
         deployment_ids |= {environment.rollback_target_id, environment.live_id, environment.desired_id}
     deployment_ids.discard(None)
-    deployments = annotate_releases_behind(annotate_eligibility(Deployment.objects.defer(*LARGE_DEPLOYMENT_FIELDS)))
-    deployments_by_id = deployments.in_bulk(deployment_ids)
+    deployments = annotate_eligibility(
+        Deployment.objects.defer(*LARGE_DEPLOYMENT_FIELDS), expected_count=len(deployment_ids)
+    )
+    deployments_by_id = annotate_releases_behind(deployments).in_bulk(deployment_ids)
     return [_build_summary(environment, deployments_by_id) for environment in loaded]
 
 

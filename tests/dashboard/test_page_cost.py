@@ -11,6 +11,7 @@ from apps.dashboard.overview import Overview
 from apps.health.models import ProbeRound
 from apps.health.samples.readings import get_current_errors
 from apps.health.status import get_health
+from apps.releases.targets import get_eligibility
 from apps.rollbacks.engine import worker
 from tests.accounts.conftest import sign_in
 from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
@@ -60,6 +61,19 @@ def test_paginated_overview_agrees_with_the_environments_own_health(db, monkeypa
     assert overview.health[environment.pk].state == expected.state == state
     assert overview.health[environment.pk].synthetic_error_percent == expected.synthetic_error_percent
     assert [row.health for row in overview.environment_rows] == [expected]
+
+
+def test_long_list_has_the_same_targets_and_statuses(scenario, monkeypatch):
+    def describe_rows():
+        rows = Overview(scenario.incident.organisation_id, FULL_VISIBILITY).environment_rows
+        deployments = [deployment for row in rows for deployment in (row.summary.live, row.summary.rollback_target)]
+        return [(deployment, get_eligibility(deployment)) for deployment in deployments if deployment]
+
+    expected = describe_rows()
+    monkeypatch.setattr("apps.core.database_functions.MIN_INLINED_ROWS", 1)
+
+    assert len(expected) == 2
+    assert describe_rows() == expected
 
 
 def test_ranking_loads_one_round_of_a_healthy_environment(db):

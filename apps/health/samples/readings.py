@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from django.db import connection
@@ -23,8 +23,10 @@ MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
 MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
+# Returns naive times, which psycopg parses in C. Django parses aware ones in Python, which is slow for so many rows.
 LATEST_ROUNDS_SQL = """
-SELECT e.id, r.* FROM deployments_environment e CROSS JOIN LATERAL (
+SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TIME ZONE 'UTC'
+FROM deployments_environment e CROSS JOIN LATERAL (
   SELECT requests, failures, at, live_since FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC
   LIMIT CASE WHEN %(count_requests)s OR 0 < ANY (
     SELECT failures FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC LIMIT %(max_rounds)s
@@ -127,8 +129,10 @@ def get_current_errors(environments: Collection[Environment], *, count_requests:
     samples_by_environment = defaultdict(list)
     with connection.cursor() as cursor:
         cursor.execute(LATEST_ROUNDS_SQL, parameters)
-        for pk, *values in cursor.fetchall():
-            samples_by_environment[pk].append(ErrorSample(*values))
+        for pk, requests, failures, at, live_since in cursor.fetchall():
+            samples_by_environment[pk].append(
+                ErrorSample(requests, failures, at.replace(tzinfo=UTC), live_since and live_since.replace(tzinfo=UTC))
+            )
     return {pk: window for pk, samples in samples_by_environment.items() if (window := sum_window(samples))}
 
 

@@ -25,6 +25,7 @@ from django.db.models.functions import Cast, Coalesce, JSONObject, Now
 from django.db.models.lookups import Exact, GreaterThan, In
 
 from apps.accounts.permissions import Scope, Visibility
+from apps.core.array_lookups import EqualsAny
 from apps.core.database_functions import database_function
 from apps.deployments import events
 from apps.deployments.models import (
@@ -133,14 +134,6 @@ class Eligibility:
         return not self.is_eligible and self.status != TargetStatus.NO_EVIDENCE
 
 
-class _EqualsAny(Func):
-    """`value = ANY(array)`, which can use an index on `value`."""
-
-    template = "%(expressions)s)"
-    arg_joiner = " = ANY("
-    output_field = models.BooleanField()
-
-
 class _FirstEligible(Subquery):
     """The first `candidate_id` of an ordered, sliced queryset whose `is_eligible` is true.
 
@@ -151,9 +144,12 @@ class _FirstEligible(Subquery):
     template = "(SELECT candidate_id FROM (%(subquery)s) AS candidates WHERE is_eligible LIMIT 1)"
 
 
-def annotate_eligibility(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
+def annotate_eligibility(deployments: QuerySet[Deployment], *, expected_count: int = 1) -> QuerySet[Deployment]:
     """Annotate the deployments so that `get_eligibility` needs no query."""
-    return deployments.annotate(target_status=_build_status(), caused_incident=_build_caused_incident())
+    return deployments.annotate(
+        target_status=_build_status.for_rows(expected_count),
+        caused_incident=_build_caused_incident.for_rows(expected_count),
+    )
 
 
 def get_eligibility(deployment: Deployment) -> Eligibility:
@@ -330,7 +326,7 @@ def _filter_events(kind: EventKind, deployment_ref: Callable[[str], OuterRef]) -
     """Return a subquery of the events of an outer deployment and of the duplicates merged into it."""
     deployment_ids = Func(deployment_ref("merged_ids"), deployment_ref("pk"), function="array_append")
     return Event.objects.filter(
-        _EqualsAny("subject_id", Cast(deployment_ids, ArrayField(models.TextField()))),
+        EqualsAny("subject_id", Cast(deployment_ids, ArrayField(models.TextField()))),
         organisation=deployment_ref("organisation"),
         subject_kind="deployment",
         kind=kind.name,
