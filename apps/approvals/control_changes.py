@@ -21,7 +21,7 @@ from apps.accounts.baseline_entries import EntryKind
 from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions import Actor, list_roles_with_permission
+from apps.accounts.permissions import Actor, Visibility, list_roles_with_permission
 from apps.approvals import events
 from apps.approvals.baseline.advancing import record_approved_changes
 from apps.approvals.baseline.binding import ACCESS_KINDS, Binding
@@ -258,7 +258,7 @@ def get_facts(approval_request: ApprovalRequest) -> list[Fact]:
     return [*facts, Fact("Effect", "Weakens the approval requirements for production changes.")]
 
 
-def describe_recent_changes(organisation_id: UUID) -> list[str]:
+def describe_recent_changes(organisation_id: UUID, visibility: Visibility) -> list[str]:
     """Describe the controls weakened in the last two weeks, and by whom, for display with a plan."""
     granted_requests = ApprovalRequest.objects.filter(
         organisation_id=organisation_id,
@@ -271,12 +271,14 @@ def describe_recent_changes(organisation_id: UUID) -> list[str]:
         .prefetch_related("votes__person")
         .order_by("-decided_at")[:MAX_LISTED]
     )
-    return [_describe_granted_change(approval_request) for approval_request in latest_requests]
+    return [_describe_granted_change(approval_request, visibility) for approval_request in latest_requests]
 
 
-def _describe_granted_change(approval_request: ApprovalRequest) -> str:
+def _describe_granted_change(approval_request: ApprovalRequest, visibility: Visibility) -> str:
+    # The request's scope is that of its approvers, so its title can name any service.
+    title = approval_request.title if visibility.unrestricted else "A change (its details need access to all services)"
     approver_names = join_names([vote.person.name for vote in approval_request.votes.all()], "and")
-    return f"{approval_request.title}: {approval_request.requester.name}, approved by {approver_names}"
+    return f"{title}: {approval_request.requester.name}, approved by {approver_names}"
 
 
 def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> OtherApprovers | None:

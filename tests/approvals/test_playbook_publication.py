@@ -10,6 +10,7 @@ import pytest
 
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Role
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests import lifecycle as questions
@@ -148,7 +149,11 @@ def test_weakening_playbook_approvals_requires_second_approver(
     assert "runs require fewer or different approvers" in get_facts(approval_request)[1].text
     questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=ines)
     assert get_state(new_draft) == "published"
-    assert describe_recent_changes(new_draft.organisation_id) == [f"{approval_request.title}: Hanna, approved by Ines"]
+    [description] = describe_recent_changes(new_draft.organisation_id, FULL_VISIBILITY)
+    assert description == f"{approval_request.title}: Hanna, approved by Ines"
+    [redacted] = describe_recent_changes(new_draft.organisation_id, Visibility())
+    assert approval_request.title not in redacted
+    assert redacted.endswith("Hanna, approved by Ines")
 
 
 def test_scoped_approver_counts_as_second_approver(draft: Revision, hanna: Any, team: Any) -> None:

@@ -10,6 +10,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from apps.accounts.models import Role, RoleAssignment
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.approver_preview import PreviewQuery, build_preview
 from apps.approvals.baseline import review
 from apps.approvals.control_changes import describe_recent_changes
@@ -79,7 +80,7 @@ def test_page_names_the_suspended_waiver_and_a_review_is_no_weakening(admin, app
 
     assert "No unreviewed changes" in browser.get("/unreviewed-changes/").text
     assert build_preview(admin.organisation, query).policy_decision.needs_no_approval
-    assert describe_recent_changes(admin.organisation_id) == []
+    assert describe_recent_changes(admin.organisation_id, FULL_VISIBILITY) == []
     assert not Event.objects.filter(kind="control.changed").exists()
 
 

@@ -120,7 +120,7 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
         "steps": step_rows,
         "approval_card": approval_card,
         # Tell approvers about safeguards that were recently weakened.
-        "control_changes": describe_recent_changes(rollback.organisation_id) if is_awaiting_votes else [],
+        "control_changes": describe_recent_changes(rollback.organisation_id, visibility) if is_awaiting_votes else [],
         "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in run.plan["steps"]],
         "plan_stages": formatting.build_stage_rows(run.plan),
         "schema_verdict": formatting.find_schema_verdict(run.plan),

@@ -56,7 +56,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "approval_sections": approval_sections,
         "most_urgent_request": min(open_requests, key=lambda request: request.current_deadline, default=None),
         # Warn approvers of approval controls that were recently weakened.
-        "control_changes": describe_recent_changes(group.organisation_id) if is_pending else [],
+        "control_changes": describe_recent_changes(group.organisation_id, visibility) if is_pending else [],
         "review": None if group.approved_at else plan_review,
         "plans": group_by_value(unapproved_members, lambda member: [review.build_plan_context(member, role_labels)]),
         "code_changes": plan_review.code_changes,
