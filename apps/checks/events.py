@@ -1,4 +1,4 @@
-"""Audit event kinds for the external probe: the error rate crossed its threshold."""
+"""Audit event kinds for synthetic checks and URL checks."""
 
 from apps.timeline.event_kinds import register_event_kind
 
@@ -8,3 +8,4 @@ ERROR_RATE_EXCEEDED = register_event_kind(
 ERROR_RATE_RECOVERED = register_event_kind(
     "environment.errors_fallen", "Error rate for {environment} is back below the {limit} threshold: {percent}"
 )
+URL_CHECK_REQUESTED = register_event_kind("environment.queried", "{actor} ran a URL check on {environment}: {check}.")

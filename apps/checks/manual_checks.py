@@ -8,7 +8,9 @@ from django.db import transaction
 
 from apps.accounts.permissions import Principal
 from apps.checks.allowed_queries import get_query_denial_reason
+from apps.checks.events import URL_CHECK_REQUESTED
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.deployments.models import Environment
 from apps.providers import events, permissions
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config, require_provider
 from apps.providers.models import Connection
@@ -51,3 +53,15 @@ def record_check_request(connection: Connection, *, by: Principal, title: str, c
         record_event(
             events.QUERIED, connection, by=by, name=connection.name, question=description[:MAX_DESCRIPTION_LENGTH]
         )
+
+
+@transaction.atomic
+def record_url_check_request(environment: Environment, *, by: Principal, check: Mapping[str, object]) -> None:
+    description = "; ".join(f"{name} = {value}" for name, value in check.items() if value)
+    record_event(
+        URL_CHECK_REQUESTED,
+        environment,
+        by=by,
+        environment=str(environment),
+        check=description[:MAX_DESCRIPTION_LENGTH],
+    )

@@ -73,8 +73,7 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
 
     route = find_probe_route(environment)
     threshold = check.get("failing_percent")
-    has_target = check.get("path") or check.get("url")
-    if threshold is not None and not has_target:
+    if threshold is not None and not _has_target(check):
         return _check_error_rate(environment, float(threshold), route)
 
     response_check = _check_response(environment, url, check, route)
@@ -92,6 +91,20 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
         unreadable=rate_check.unreadable,
         is_unknown=rate_check.is_unknown,
     )
+
+
+def uses_private_access(environment: Environment, check: Mapping[str, Any]) -> bool:
+    """Return whether the check may use secret headers or a runner for more than the monitored paths' error rate.
+
+    The check's own host does not matter, because it can redirect to the environment's.
+    """
+    if check.get("failing_percent") is not None and not _has_target(check):
+        return False
+    return bool(environment.monitoring.header_names or find_probe_route(environment))
+
+
+def _has_target(check: Mapping[str, Any]) -> bool:
+    return bool(check.get("path") or check.get("url"))
 
 
 def _check_response(

@@ -93,6 +93,8 @@ def _iter_checks(
             yield spec["position"], _predict_row_count_check
         elif planned_step.is_provider_check:
             yield spec["position"], _prepare_provider_check(planned_step, read_policy)
+        elif reason := read_policy.authorise_url_check(spec):
+            yield spec["position"], partial(_predict_check, None, reason)
         else:
             yield spec["position"], partial(_predict_url_check, environment, spec["check"])
 

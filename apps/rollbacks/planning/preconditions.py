@@ -91,6 +91,8 @@ def may_refuse_proposal(spec: StepSpec) -> bool:
 def _prepare_check(spec: StepSpec, policy: ReadPolicy) -> Check:
     if "provider" in spec:
         return prepare_provider_check(PlannedStep(spec), policy)
+    if reason := policy.authorise_url_check(spec):
+        return partial(unknown_result, reason)
     return partial(_run_url_check, policy.environment, spec["check"])
 
 

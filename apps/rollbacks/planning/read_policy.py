@@ -11,7 +11,8 @@ from dataclasses import asdict, dataclass
 
 from apps.accounts.models import Person
 from apps.checks.allowed_queries import get_query_denial_reason
-from apps.checks.manual_checks import record_check_request
+from apps.checks.manual_checks import record_check_request, record_url_check_request
+from apps.checks.url_checks import uses_private_access
 from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition, Input, InputKind, iter_nested_names
 from apps.providers.models import Connection
@@ -61,6 +62,15 @@ class ReadPolicy:
         record_check_request(connection, by=self.requester, title=provider.get_check(call.action).title, call=call)
         return ""
 
+    def authorise_url_check(self, spec: StepSpec) -> str:
+        """Like `authorise_check`, for a URL check. Secret headers and a runner count as credentials."""
+        if spec["name"] not in self.unreviewed_steps or not uses_private_access(self.environment, spec["check"]):
+            return ""
+        if reason := self._get_denial_reason(self.environment):
+            return reason
+        record_url_check_request(self.environment, by=self.requester, check=spec["check"])
+        return ""
+
     def authorise_readings(self, readings: Sequence[PartReading]) -> None:
         """Set `skip_reason` on each pending read of a provider's state that the requester may not make."""
         for reading in readings:
@@ -92,8 +102,8 @@ class ReadPolicy:
             reading.skip_reason = NOT_PERMITTED_MESSAGE
             reading.skips_preview = True
 
-    def _get_denial_reason(self, connection: Connection) -> str:
-        if not may_query(self.requester, connection):
+    def _get_denial_reason(self, subject: Connection | Environment) -> str:
+        if not may_query(self.requester, subject):
             return NOT_PERMITTED_MESSAGE
         return "" if self.runs_custom_reads else NOT_STARTED_MESSAGE
 

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from apps.deployments.models import MonitoringChange
+from apps.deployments.services.lifecycle import change_environment
 from apps.playbooks import lifecycle
 from apps.rollbacks import proposals
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
@@ -19,6 +22,7 @@ HEADER = "version: 1\nslug: read-flags\nname: Read flags\napprovals: {any_of: [f
 ROLLBACK_STEP = '  - {name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}}\n'
 CHECK_STEP = f"  - {{name: Read, check: {{use: flags.check, with: {CONDITION}}}, on_failure: continue}}\n"
 SET_STEP = f"  - {{name: Set, use: flags.set, with: {{method: PUT, path: /other, observed: {CONDITION}}}}}\n"
+URL_STEP = f"  - {{name: Read, check: {{path: {PATH}, contains: guess}}, on_failure: continue}}\n"
 UNPLANNABLE_STEP = "  - {name: Back up, use: database.safety_copy}\n"
 with_both_steps = pytest.mark.parametrize("step", [CHECK_STEP, SET_STEP], ids=["check", "observed state"])
 
@@ -112,3 +116,34 @@ def test_editor_without_query_permission_reads_the_release_but_not_cache_keys(sc
     rollback_step, cache_step, *_ = fetch_dry_run(editor, draft).json()["steps"]
     assert (rollback_step["now"][0]["state"], cache_step["now"][0]["state"]) == ("pending", "unknown")
     assert scenario.outside.control("requests?slug=upstash") == []
+
+
+def set_site(scenario, headers):
+    """Use the HTTP simulator as the site, because it records its requests."""
+    url = scenario.environment.connections.get(role="flags").connection.base_url
+    change_environment(scenario.environment, by=SYSTEM, public_url=url, monitoring=MonitoringChange(headers=headers))
+    scenario.incident.environment.refresh_from_db()
+
+
+def test_draft_uses_secret_headers_only_with_query_permission_on_post(scenario):
+    set_site(scenario, {"X-Bypass": "a-secret-value"})
+    editor = PersonFactory(organisation=scenario.organisation, roles=["governance-liaison"])
+    author, draft = create_draft(scenario, HEADER + URL_STEP + ROLLBACK_STEP)
+    assert get_first_state(start_dry_run(editor, draft)) == "unknown"
+    assert get_first_state(fetch_dry_run(author, draft)) == "unknown"
+    assert count_reads(scenario) == 0
+
+    start_dry_run(author, draft)
+    event = Event.objects.get(kind="environment.queried")
+    assert (count_reads(scenario), event.actor_name) == (1, author.name)
+
+
+@pytest.mark.parametrize(("headers", "read_count"), [({}, 1), ({"X-Bypass": "a-secret-value"}, 0)])
+def test_input_directs_a_url_check_without_query_permission_only_on_a_public_site(scenario, headers, read_count):
+    set_site(scenario, headers)
+    revision = scenario.publish(build_playbook_with_input(URL_STEP).replace('"{inputs.path}"', '"/{inputs.path}"'))
+    specialist = PersonFactory(organisation=scenario.organisation, roles=["security-specialist"])
+    proposals.prepare(
+        scenario.incident, by=specialist, revision=revision, target=scenario.good, inputs={"path": PATH[1:]}
+    )
+    assert count_reads(scenario) == read_count
