@@ -9,10 +9,17 @@ from django.utils import timezone
 from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.lifecycle import request_approval
 from apps.chat.models import MentionPolicy
+from apps.communications.incidents.routes import create_route
 from apps.deployments.scheduling import reservations
 from apps.incidents import lifecycle
+from apps.incidents.events import RESOLVED
+from apps.incidents.lifecycle.merging import merge
 from apps.notifications.models import Notification
-from apps.timeline.consumers import consume_events
+from apps.status_pages.events import UPDATE_POSTED
+from apps.status_pages.updates.lifecycle import post_update
+from apps.timeline.consumers import consume_events, wake
+from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
 
@@ -63,3 +70,29 @@ def test_user_is_asked_only_for_a_pending_acknowledgement(environment, ian, mia,
         acknowledgements.acknowledge(pending, by=mia)
     consume_events()
     assert Notification.objects.filter(person=mia, deduplication_key__startswith="event:").count() == expected_count
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("is_merged", [False, True])
+@pytest.mark.parametrize(("is_resolved", "expected_count"), [(False, 1), (True, 0)])
+def test_waiting_rule_hears_only_of_an_ongoing_incident(incident, ian, slack, is_merged, is_resolved, expected_count):
+    organisation = incident.organisation
+    route = create_route(
+        organisation,
+        by=PersonFactory(organisation=organisation, roles=["admin"]),
+        name="Clients",
+        audience="stakeholder",
+        connection=slack.connection,
+        timing="assessed",
+    )
+    post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
+    consume_events()
+    lifecycle.identify(incident, by=ian)
+    if is_merged:
+        incident = merge(incident, IncidentFactory(environment=incident.environment), by=ian)
+    if is_resolved:
+        lifecycle.resolve(incident, by=ian)
+        for kind in (RESOLVED, UPDATE_POSTED):  # the request sends the resolution before the worker catches up
+            wake(Event.objects.filter(kind=kind.name).latest("seq"))
+    consume_events()
+    assert route.notifications.count() == expected_count

@@ -113,6 +113,11 @@ def send_to_newly_due_routes(event: Event) -> int:
     """
     incident = event.incident
     assert incident is not None
+    if incident.merged_into:
+        if incident.merged_into.resolved_at:
+            return 0  # no resolution would follow the duplicate's update
+    elif incident.resolved_at and event.kind != CLIENTS_MARKED.name:  # clients can also be marked afterwards
+        return 0
     latest_update = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("-created_at").first()
     if latest_update is None:
         return 0
