@@ -85,9 +85,9 @@ def test_nested_and_new_files_count(tmp_path, name):
 
 
 def test_symlinks_are_followed(tmp_path):
-    files = dict.fromkeys(["releases/1/compose.yaml", "releases/2/compose.yaml"], "env_file: ../shared.env\n")
+    files = dict.fromkeys(["releases/1/compose.yaml", "releases/2/compose.yaml"], "env_file: ../common.env\n")
     write_files(tmp_path, files | {"secrets": "A=1"})
-    (tmp_path / "releases/shared.env").symlink_to("../secrets")
+    (tmp_path / "releases/common.env").symlink_to("../secrets")
     current = tmp_path / "current"
     current.symlink_to("releases/1")
     original = fingerprint(current)
