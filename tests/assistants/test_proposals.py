@@ -20,7 +20,6 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approved_plan
 from apps.rollbacks.planning.approval_rules import withdraw_outdated
 from apps.rollbacks.proposals import declaration
-from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from apps.webhooks.payloads import build_payload
 from rollback_portal.client.rollbacks import _format_requester
@@ -99,7 +98,6 @@ def test_proposal_without_approvers_waits_for_its_owner(scenario, assistant):
     rollback = propose(assistant, playbook="alone")
     assert rollback.state == "awaiting_approval"
     assert not rollback.approval_request.slots.exists()
-    consume_events()
     assert "Rae (via assistant)" in Notification.objects.get(person=scenario.rae).text
     assert "Requested by Rae (via assistant)" in sign_in(scenario.rae).get("/").text
     colleague = PersonFactory(organisation=scenario.organisation, roles=["incident-commander"])
@@ -131,7 +129,6 @@ def test_owner_cannot_approve_through_any_channel(scenario):
         vote(rollback, owner)
     label = "Requested by Olu (via assistant)"
     assert label in sign_in(scenario.ava).get(rollback.get_absolute_url()).text
-    consume_events()
     assert label in Notification.objects.get(person=scenario.ava).text
     assert label in _iter_approval_facts([rollback.approval_request], is_open=True)
     api_response = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()
@@ -145,7 +142,6 @@ def test_sole_approver_cannot_act_alone_through_a_colleagues_assistant(scenario,
     rollback = propose(assistant)  # as if a note by Ava had told Rae's assistant to
     with raises_code("forbidden"):
         vote(rollback, scenario.ava)
-    consume_events()
     assert "must confirm" in Notification.objects.get(person=scenario.rae).text
     assert "Waiting for Rae to confirm" in sign_in(scenario.ava).get(rollback.get_absolute_url()).text
     browser = sign_in(scenario.rae)

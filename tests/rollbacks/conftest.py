@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
@@ -21,6 +21,7 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import HANDLERS
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -136,6 +137,13 @@ class Scenario:
         raise AssertionError(
             f"still {rollback.state} after {seconds} s: {[(step.state, step.message) for step in rollback.steps.all()]}"
         )
+
+
+@pytest.fixture(autouse=True)
+def _defer_approval_announcements(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave announcements to `consume_events()`, because most of these tests propose a run and read no message."""
+    name = "announce approval requests"
+    monkeypatch.setitem(HANDLERS, name, replace(HANDLERS[name], is_eager=False))
 
 
 @pytest.fixture

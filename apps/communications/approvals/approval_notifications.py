@@ -43,7 +43,8 @@ from rollback_portal.text import join_names
 MAX_NAMES_LISTED = 5  # above this, show a count
 
 
-@event_handler("announce approval requests", events.APPROVAL_REQUESTED)
+# Eager, because a request that is decided before a worker reads the event would never get its card in the chat.
+@event_handler("announce approval requests", events.APPROVAL_REQUESTED, eager=True)
 def announce_request(event: Event) -> None:
     notify_approvers(_get_request(event))
 
