@@ -72,7 +72,8 @@ def server(scenario, tmp_path, monkeypatch):
     (tmp_path / "broken").touch()
     connection = create_script_connection(create_enrolled_runner(scenario.organisation))
     EnvironmentConnection.objects.filter(role="hosting").update(connection=connection)
-    Environment.objects.update(version_endpoint={})
+    # Fast-forwarding backdates a run, which must still come after the bad release.
+    Environment.objects.update(version_endpoint={}, live_since=timezone.now() - timedelta(hours=1))
     scenario.incident.refresh_from_db()
     script_server = Server(scenario, tmp_path)
     script_server.poll()
