@@ -218,7 +218,8 @@ def _get_tracking_starts(environment_ids: list[UUID], selection: Selection) -> d
     """
     start, _ = selection.bounds
     known_since = Case(When(discovered=True, then="created_at"), default=Least("deployed_at", "created_at"))
-    times = Deployment.objects.filter(environment=OuterRef("pk")).values(known_since=known_since)
+    deployments = Deployment.objects.filter(environment=OuterRef("pk")).annotate(known_since=known_since)
+    times = deployments.values("known_since")
     before_period = times.filter(known_since__lt=start).order_by("deployed_at")
     since = Coalesce(Subquery(before_period[:1]), Subquery(times.order_by("known_since")[:1]))
     environments = Environment.objects.filter(pk__in=environment_ids)
