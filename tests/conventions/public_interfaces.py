@@ -7,7 +7,7 @@ from importlinter import Contract, ContractCheck, fields, output
 
 
 class PublicInterfaces(Contract):
-    """`public` has a line for each app, such as "health: models status". A package's submodules stay private."""
+    """`public` has lines for each app, such as "health: models status". A package's submodules stay private."""
 
     public = fields.ListField(subfield=fields.StringField())
     libraries = fields.ListField(subfield=fields.StringField())

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import ast
+import configparser
 import re
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -240,7 +240,9 @@ def test_code_map_lists_every_app_in_import_layer_order() -> None:
         for cells in parse_table_rows(get_section(read_document("architecture/index.md"), "Code map"))
     ]
     assert sorted(documented) == sorted(path.name for path in (ROOT / "apps").iterdir() if (path / "apps.py").exists())
-    layers = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"][0]["layers"]
+    contracts = configparser.ConfigParser()
+    contracts.read(ROOT / ".importlinter")
+    layers = contracts["importlinter:contract:top-level"]["layers"].strip().splitlines()
     depth = {name.removeprefix("apps."): index for index, layer in enumerate(layers) for name in layer.split(" | ")}
     assert sorted(documented, key=lambda name: depth[name]) == documented
 
