@@ -86,7 +86,8 @@ def test_run_page_warns_when_no_one_was_notified(scenario: Scenario, settings: A
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     assert stopped_runs.notify_operators() == 1
     page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "<b>No one was notified.</b> No chat, email or paging connection is configured. Call " in page
+    assert "<b>No one was notified.</b> No chat, email or paging connection is configured." in page
+    assert f"The run is waiting for {scenario.rae.name}." in page
 
 
 def test_proposal_page_warns_when_no_channel_is_configured(scenario: Scenario, settings: Any) -> None:

@@ -379,10 +379,10 @@ def _record_notification(
 
 
 def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients: Sequence[Person], reason: str) -> None:
-    """Record on the first stopped run that no operator could be notified, and suggest whom to call."""
+    """Record on the first stopped run that no operator could be notified, and whom it is waiting for."""
     run = stoppage.runs[0]
     names = join_names([person.name for person in recipients[:MAX_NAMES_LISTED]], "or")
-    call_advice = f" Call {names} unless you can decide yourself." if names else ""
+    waiting_text = f" The run is waiting for {names}." if names else ""  # the reader may be one of them
     record_event(
         events.NO_OPERATOR_NOTIFIED,
         run,
@@ -390,7 +390,7 @@ def _record_notification_failure(stoppage: Stoppage, round_key: str, recipients:
         incident=run.incident_id,
         key=round_key,
         title=stoppage.title,
-        because=f"{reason}{call_advice}",
+        because=f"{reason}{waiting_text}",
     )
 
 
