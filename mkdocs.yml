@@ -146,6 +146,7 @@ nav:
           - behaviour/playbooks.md
           - behaviour/unavailable-steps.md
           - behaviour/metrics.md
+          - behaviour/needs-you.md
           - behaviour/search.md
       - Releases:
           - behaviour/services.md

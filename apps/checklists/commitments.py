@@ -3,35 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from uuid import UUID
 
-from apps.accounts.permissions import get_scope
 from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
 from apps.checklists.models import Item
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups import DueItem, FollowUp
+from apps.incidents.follow_ups import FollowUp
 from apps.incidents.impact import build_run_filter
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
-
-MAX_OPEN_ITEMS = 10
-
-
-def list_open_items(organisation_id: UUID) -> list[DueItem]:
-    """Return the open items that have a due time, earliest first."""
-    items = Item.objects.filter(organisation_id=organisation_id, state="open", due_at__isnull=False)
-    earliest_items = items.select_related("checklist__incident", "owner").order_by("due_at")[:MAX_OPEN_ITEMS]
-    return [
-        DueItem(
-            item.text,
-            item.due_at,
-            _format_assignee_and_incident(item),
-            _get_item_url(item),
-            get_scope(item.checklist.incident),
-        )
-        for item in earliest_items
-        if item.due_at  # always true; narrows the type
-    ]
 
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
@@ -78,8 +57,3 @@ def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
 
 def _get_item_url(item: Item) -> str:
     return f"{item.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}"
-
-
-def _format_assignee_and_incident(item: Item) -> str:
-    reference = item.checklist.incident.reference
-    return f"{item.assignee_label} · {reference}" if item.assignee_label else reference

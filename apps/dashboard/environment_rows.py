@@ -53,8 +53,8 @@ class EnvironmentRow:
 def list_unfinished_rollbacks(organisation_id: UUID, visibility: Visibility) -> list[Rollback]:
     """Return the visible rollbacks that are proposed or in progress, oldest first."""
     rollbacks = Rollback.objects.filter(organisation_id=organisation_id, state__in=UNFINISHED_STATES)
-    visible_rollbacks = filter_by_visibility(rollbacks, visibility)
-    return list(visible_rollbacks.only("number", "state", "service", "environment").order_by("number"))
+    rollbacks = rollbacks.only("number", "state", "service", "environment", "approval_request")
+    return list(filter_by_visibility(rollbacks, visibility).order_by("number"))
 
 
 def build_rows(

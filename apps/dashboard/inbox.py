@@ -5,37 +5,43 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Protocol
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Prefetch, Q
 from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE
-from apps.accounts.permissions import filter_by_visibility, get_permissions, get_scope, get_visibility
+from apps.accounts.permissions import ORGANISATION_SCOPE, get_permissions, get_scope, get_visibility
 from apps.approvals.break_glass.history import list_sessions_to_review
 from apps.approvals.break_glass.rule_review import find_rule_review
 from apps.approvals.models import ApprovalRequest
 from apps.communications.token_expiry import get_expiring_tokens, get_token_url
-from apps.dashboard.due_items import list_due_items
+from apps.dashboard.due_items import get_items_by_incident, list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
+from apps.dashboard.ownership import Ownership
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
+from apps.notifications.models import Notification
 from apps.paging.models import Page
+from apps.paging.status import list_recipients
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import UPDATE_REQUEST_KIND
-from rollback_portal.text import format_count
+from rollback_portal.text import format_count, join_names
 
 MAX_UNFOLDED_ITEMS = 3
-MAX_DEADLINES = 8
+MAX_FOLLOW_UPS = 20
+NO_DEADLINE = datetime.max.replace(tzinfo=UTC)
 
 
 class PendingItem(Protocol):
@@ -60,58 +66,89 @@ class Task:
     loss_count: int = 0
     risk_count: int = 0
     release_change: Rollback | None = None  # the run to approve, if it is a single release switch
+    request_ids: Sequence[UUID] = ()  # the approval requests that the vote decides
+
+
+@dataclass(frozen=True)
+class UnattendedIncident:
+    """An open incident with an unacknowledged page, no commander, or both."""
+
+    incident: Incident
+    environment: Environment
+    page: Page | None
+    can_take_command: bool
+
+    @property
+    def paged_names(self) -> str:
+        """The users and external pagers to which the page was delivered."""
+        recipients = list_recipients(self.page) if self.page else []
+        return join_names([recipient.name for recipient in recipients if recipient.is_delivered], limit=3)
 
 
 @dataclass(frozen=True)
 class Inbox:
-    """A viewer's tasks. Those beyond the first few are folded, except approvals, stopped runs and pages."""
+    """A viewer's rows, in display order."""
 
+    incidents: list[UnattendedIncident]
     tasks: list[Task]
+    folded_incidents: list[UnattendedIncident]
     folded_tasks: list[Task]
 
     @property
     def count(self) -> int:
-        return len(self.tasks) + len(self.folded_tasks)
+        return len(self.incidents) + len(self.tasks) + self.folded_count
+
+    @property
+    def folded_count(self) -> int:
+        return len(self.folded_incidents) + len(self.folded_tasks)
 
     @property
     def folded_urgent_count(self) -> int:
-        return sum(task.state in ("urgent", "overdue") for task in self.folded_tasks)
+        return len(self.folded_incidents) + sum(task.state in ("urgent", "overdue") for task in self.folded_tasks)
 
 
 def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
-    """Return the person's to-do list, most urgent first, split into shown and collapsed (folded) tasks.
+    """Return the person's to-do list, most urgent first. Without internal access, it has only `pending_items`.
 
-    Urgent tasks are never collapsed. Without internal access, the list has only the person's `pending_items`.
+    Pages, approvals, waiting runs, overdue updates, bad releases and assigned tasks are never folded.
     """
     requests = [item.approval_request for item in pending_items if item.approval_request]
-    incident_requests = [request for request in requests if request.incident_id]
-    routine_requests = [request for request in requests if not request.incident_id]
-    urgent_tasks = _list_approvals(incident_requests)
-    personal_tasks = [
+    pinned_tasks = _list_approvals([request for request in requests if request.incident_id])
+    incidents: list[UnattendedIncident] = []
+    other_tasks: list[Task] = []
+    if can_see_internal(person):
+        ownership = Ownership(person)
+        incidents = _list_unattended_incidents(overview, person)
+        updates = list(_iter_updates(overview, ownership))
+        pinned_tasks += _iter_waiting_runs(overview, person)
+        pinned_tasks += [update for update in updates if update.state == "overdue"]
+        request_ids = {request_id for task in pinned_tasks for request_id in task.request_ids}
+        pinned_tasks += _iter_bad_releases(overview, person, request_ids)
+        assigned_tasks, follow_ups = _list_checklist_tasks(overview, ownership)
+        pinned_tasks += assigned_tasks
+        other_tasks += _iter_unhealthy_environments(overview, person)
+        other_tasks += _iter_unlisted_problems(overview)
+        other_tasks += [update for update in updates if update.state != "overdue"]
+        other_tasks += _iter_failing_channels(person)
+        other_tasks += _iter_readiness_problems(overview, person)
+        other_tasks += _iter_break_glass_reviews(person)
+        other_tasks += _iter_expiring_tokens(person)
+        follow_ups += _iter_reviews_and_drills(ownership)
+        other_tasks += sorted(follow_ups, key=lambda task: task.due_at or NO_DEADLINE)[:MAX_FOLLOW_UPS]
+    pinned_tasks += _list_approvals([request for request in requests if not request.incident_id])
+    other_tasks += [
         Task("open", item.title, "", item.url, "Review") for item in pending_items if not item.approval_request
     ]
-    operational_tasks: list[Task] = []
-    if can_see_internal(person):
-        urgent_tasks += _iter_stopped_rollbacks(overview, person)
-        urgent_tasks += _iter_pages(overview, person)
-        operational_tasks += _iter_bad_releases(overview, person)
-        operational_tasks += _iter_unhealthy_environments(overview, person)
-        operational_tasks += _iter_unlisted_problems(overview)
-        operational_tasks += _iter_updates(overview, person)
-        operational_tasks += _iter_failing_channels(person)
-        operational_tasks += _iter_readiness_problems(overview, person)
-        operational_tasks += _iter_break_glass_reviews(person)
-        operational_tasks += _iter_expiring_tokens(person)
-        operational_tasks += _iter_deadlines(overview)
-    urgent_tasks += _list_approvals(routine_requests)  # listed after everything that concerns an incident
+    other_tasks.sort(key=lambda task: task.state == "upcoming")
 
-    current_tasks = [task for task in operational_tasks if task.state != "upcoming"]
-    upcoming_tasks = [task for task in operational_tasks if task.state == "upcoming"]
-    ordered_tasks = urgent_tasks + current_tasks + personal_tasks + upcoming_tasks
-    shown_count = max(len(urgent_tasks), MAX_UNFOLDED_ITEMS)
-    if len(ordered_tasks) == shown_count + 1:  # a control to expand one task would take as much room as the task
-        return Inbox(ordered_tasks, [])
-    return Inbox(ordered_tasks[:shown_count], ordered_tasks[shown_count:])
+    # A backlog of incidents without a commander must not push an approval off the screen.
+    incident_limit = max(sum(row.page is not None for row in incidents), MAX_UNFOLDED_ITEMS)
+    task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents))
+    tasks = pinned_tasks + other_tasks
+    inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], incidents[incident_limit:], tasks[task_limit:])
+    if inbox.folded_count == 1:  # a control to expand one row would take as much room as the row
+        return Inbox(incidents, tasks, [], [])
+    return inbox
 
 
 def _has_permission(person: Person, permission: str, target: object) -> bool:
@@ -127,10 +164,12 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
     joint_ids = [request.joint_id for request in requests if request.joint_id]
     joint_loss_counts: Counter[UUID | None] = Counter()
     joint_risk_counts: Counter[UUID | None] = Counter()
+    request_ids_by_joint: dict[UUID | None, list[UUID]] = defaultdict(list)
     if joint_ids:
         for member in ApprovalRequest.objects.filter(joint__in=joint_ids).only("joint", "losses", "risks"):
             joint_loss_counts[member.joint_id] += len(member.losses)
             joint_risk_counts[member.joint_id] += len(member.risks)
+            request_ids_by_joint[member.joint_id].append(member.pk)
     run_requests = [request for request in requests if request.kind == "rollback.start"]
     runs = Rollback.objects.filter(approval_request__in=run_requests)
     runs = runs.select_related("plan", "organisation", "previous", "target")
@@ -146,6 +185,7 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
             approval_request=request,
             loss_count=joint_loss_counts[request.joint_id] if request.joint_id else len(request.losses),
             risk_count=joint_risk_counts[request.joint_id] if request.joint_id else len(request.risks),
+            request_ids=request_ids_by_joint.get(request.joint_id, [request.pk]),
         )
         for request in requests
     ]
@@ -157,32 +197,47 @@ def _get_review_label(request: ApprovalRequest) -> str:
     return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
 
 
-def _iter_stopped_rollbacks(overview: Overview, person: Person) -> Iterator[Task]:
+def _iter_waiting_runs(overview: Overview, person: Person) -> Iterator[Task]:
     for rollback in overview.rollbacks:
         if not _has_permission(person, OPERATE, rollback):
             continue
         subject = str(overview.environments.get(rollback.environment_id, ""))
         url = rollback.get_absolute_url()
-        if rollback.state == RollbackState.NEEDS_OPERATOR:
+        if step := overview.manual_steps.get(rollback.pk):
+            yield Task("open", f"Manual step: {step.name}", f"{rollback.reference} · {subject}", url, "Open step")
+        elif rollback.state == RollbackState.NEEDS_OPERATOR:
             yield Task("urgent", f"{rollback.reference} has stopped", subject, url, "View rollback")
         elif rollback.state == RollbackState.PAUSED:
             yield Task("open", f"{rollback.reference} is paused", subject, url, "View rollback")
 
 
-def _iter_pages(overview: Overview, person: Person) -> Iterator[Task]:
-    """Yield a task for each incident with an unacknowledged page, if the person was paged or is its commander."""
-    incidents = [incident for incident in overview.incidents if incident.is_paging]
-    if not incidents:
-        return
-    is_responsible = Q(notifications__person=person) | Q(incident__commander=person)
-    pages = Page.objects.triggered().filter(is_responsible, incident__in=incidents)
-    responsible_incident_ids = set(filter_by_visibility(pages, overview.visibility).values_list("incident", flat=True))
-    for incident in incidents:
-        if incident.pk in responsible_incident_ids:
-            subject = f"{incident.reference} {incident.title}"
-            yield Task(
-                "urgent", "Page not acknowledged", subject, f"{incident.get_absolute_url()}#warnings", "View page"
-            )
+def _list_unattended_incidents(overview: Overview, person: Person) -> list[UnattendedIncident]:
+    """Return the incidents with a page that the person may acknowledge, then those that only lack a commander."""
+    pages = _get_pages_by_incident(overview, person)
+    rows = []
+    for incident in overview.incidents:
+        page = pages.get(incident.pk)
+        needs_commander = incident.commander_id is None and not incident.is_drill
+        can_take_command = needs_commander and _has_permission(person, DECLARE, incident)
+        if page or can_take_command:
+            source = page or incident
+            environment = overview.environments.get(source.environment_id) or source.environment
+            rows.append(UnattendedIncident(incident, environment, page, can_take_command))
+    return sorted(rows, key=lambda row: row.page is None)
+
+
+def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Page]:
+    """Return the page to acknowledge first in each incident: the person's own, or else the most severe."""
+    responder_incidents = [incident for incident in overview.incidents if _has_permission(person, DECLARE, incident)]
+    own_notifications = Notification.objects.filter(page=OuterRef("pk"), person=person)
+    pages = (
+        overview.triggered_pages.annotate(is_recipient=Exists(own_notifications))
+        .filter(Q(is_recipient=True) | Q(incident__in=responder_incidents))
+        .order_by("incident_id", "-is_recipient", "severity", "triggered_at")
+        .distinct("incident_id")
+        .prefetch_related(Prefetch("notifications", Notification.objects.select_related("person", "connection")))
+    )
+    return {page.incident_id: page for page in pages}
 
 
 def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:
@@ -201,26 +256,32 @@ def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator
             yield Task("urgent", f"{environment} is unhealthy", detail, url, "Declare incident")
 
 
-def _iter_bad_releases(overview: Overview, person: Person) -> Iterator[Task]:
-    """Yield a task for each bad release that is live in production and is not being rolled back there."""
+def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: set[UUID]) -> Iterator[Task]:
+    """Yield a task for each bad release that is live in production, unless its rollback's approval is listed."""
     rows_by_release: dict[UUID, list[EnvironmentRow]] = defaultdict(list)
     production_rows = _list_production_rows(overview)
     # List the environments that have an open incident first.
     sorted_rows = sorted(production_rows, key=lambda row: 0 if row.environment.pk in overview.affected_ids else 1)
     for row in sorted_rows:
         deployment = row.summary.live
-        needs_rollback = row.summary.live_fault and not row.rollback  # `live_fault`: evidence that it is bad
-        if deployment and needs_rollback and _has_permission(person, PROPOSE, row.environment):
+        if row.rollback and row.rollback.approval_request_id in listed_request_ids:
+            continue
+        if deployment and row.summary.live_fault and _has_permission(person, PROPOSE, row.environment):
             release_id = deployment.release_id or deployment.pk  # a deployment may not be linked to a release yet
             rows_by_release[release_id].append(row)
-    for release_id, rows in rows_by_release.items():
+    for release_id, release_rows in rows_by_release.items():
+        rows = [row for row in release_rows if not row.rollback] or release_rows
         first_row = rows[0]
+        title = f"Bad release {first_row.summary.live} is live"
         names = ", ".join(row.environment.name for row in rows)
         subject = f"{first_row.environment.service.name} {names}"
-        url = first_row.proposal_url
-        if len(rows) > 1:
+        if run := first_row.rollback:
+            yield Task("open", title, subject, run.get_absolute_url(), f"View {run.reference}")
+        elif len(rows) > 1:
             url = reverse("rollbacks:new", query={"release": str(release_id)})
-        yield Task("urgent", f"Bad release {first_row.summary.live} is live", subject, url, "Roll back")
+            yield Task("urgent", title, subject, url, "Roll back")
+        else:
+            yield Task("urgent", title, subject, first_row.proposal_url, "Roll back")
 
 
 def _iter_unlisted_problems(overview: Overview) -> Iterator[Task]:
@@ -231,13 +292,15 @@ def _iter_unlisted_problems(overview: Overview) -> Iterator[Task]:
         yield Task("urgent", title, "", reverse("incidents:all_environments", query={"page": "2"}), "View list")
 
 
-def _iter_updates(overview: Overview, person: Person) -> Iterator[Task]:
+def _iter_updates(overview: Overview, ownership: Ownership) -> Iterator[Task]:
+    """Yield the stakeholder updates to post. Each is the commander's until it is overdue, and then everyone's."""
     for incident in overview.incidents:
-        if not _has_permission(person, COMMUNICATE, incident):
+        due_at = incident.next_update_at
+        commander_id = None if _get_deadline_state(due_at) == "overdue" else incident.commander_id
+        if not ownership.is_responsible(COMMUNICATE, get_scope(incident), commander_id=commander_id):
             continue
         subject = f"{incident.reference} {incident.title}"
         url = f"{incident.get_absolute_url()}#update"
-        due_at = incident.next_update_at
         if due_at:
             title = "Next update" if incident.is_announced else "No stakeholder update yet"
             yield Task(_get_deadline_state(due_at), title, subject, url, "Post update", due_at)
@@ -282,10 +345,34 @@ def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:
         yield Task("open", "Review the emergency rule", review.reason, reverse("rules:rules"), "Review rule")
 
 
-def _iter_deadlines(overview: Overview) -> Iterator[Task]:
-    for item in list_due_items(overview.organisation_id, overview.visibility)[:MAX_DEADLINES]:
-        yield Task(_get_deadline_state(item.due_at), item.title, item.text, item.url, "View", item.due_at)
+def _list_checklist_tasks(overview: Overview, ownership: Ownership) -> tuple[list[Task], list[Task]]:
+    """Return a task for each item assigned to the viewer in an open incident, and one per incident for the rest."""
+    assigned_tasks = []
+    follow_ups = []
+    for incident, items in get_items_by_incident(ownership, overview.visibility).items():
+        subject = f"{incident.reference} {incident.title}"
+        tab_url = f"{incident.get_absolute_url()}?tab=follow-ups"
+        remaining = []
+        for item in items:
+            if item.owner_id == ownership.viewer.pk and not incident.resolved_at:
+                state = "overdue" if _get_deadline_state(item.due_at) == "overdue" else "open"
+                url = f"{tab_url}#item-{item.pk}"
+                assigned_tasks.append(Task(state, item.text, subject, url, "View task", item.due_at))
+            else:
+                remaining.append(item)
+        if remaining:
+            earliest = remaining[0]
+            title = earliest.text if len(remaining) == 1 else format_count(len(remaining), "follow-up")
+            url = f"{tab_url}#item-{earliest.pk}"
+            follow_ups.append(Task(_get_deadline_state(earliest.due_at), title, subject, url, "View", earliest.due_at))
+    return assigned_tasks, follow_ups
 
 
-def _get_deadline_state(due_at: datetime) -> str:
-    return "overdue" if due_at < timezone.now() else "upcoming"
+def _iter_reviews_and_drills(ownership: Ownership) -> Iterator[Task]:
+    for item in list_due_items(ownership.viewer.organisation_id):
+        if ownership.is_responsible(item.permission, ORGANISATION_SCOPE, assignee_id=item.assignee_id):
+            yield Task(_get_deadline_state(item.due_at), item.title, item.text, item.url, "View", item.due_at)
+
+
+def _get_deadline_state(due_at: datetime | None) -> str:
+    return "overdue" if due_at and due_at < timezone.now() else "upcoming"

@@ -11,14 +11,30 @@ from zlib import crc32
 
 from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
-from django.db.models import BooleanField, Case, Count, Exists, F, JSONField, Max, OuterRef, Q, UUIDField, When
+from django.db.models import (
+    BooleanField,
+    Case,
+    Count,
+    Exists,
+    F,
+    JSONField,
+    Max,
+    OuterRef,
+    Q,
+    QuerySet,
+    Subquery,
+    UUIDField,
+    When,
+)
 from django.db.models.functions import JSONObject
+from django.db.models.lookups import Exact
 
 from apps.accounts.models import Organisation
 from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.core.database_functions import database_function
 from apps.core.list_pages import PAGE_SIZE
+from apps.dashboard.due_items import get_open_items
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, non_production_filter
 from apps.health.periods import PERIOD_FIELDS
@@ -27,8 +43,10 @@ from apps.health.status import Health, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.paging.models import Page
 from apps.readiness.results import ReadinessState
+from apps.releases.targets import TargetStatus, annotate_eligibility
 from apps.releases.verdicts import build_has_verdict_filter
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.states import RollbackState, StepState
 from apps.status_pages.models import Update
 from apps.timeline.models import Visibility as Audience
 
@@ -71,11 +89,12 @@ class Overview:
         open_incidents = Incident.objects.filter(organisation_id=self.organisation_id).active()
         incidents = filter_by_visibility(open_incidents, self.visibility).annotate(
             commander_name=F("commander__name"),
+            is_drill=Q(drill__isnull=False),
             affected_ids=_select_affected_ids(),
             is_announced=_has_external_update(),
             is_paging=_has_triggered_page(),
         )
-        return list(incidents.only(*INCIDENT_FIELDS).order_by("severity", "-number"))
+        return list(incidents.only(*INCIDENT_FIELDS, "commander").order_by("severity", "-number"))
 
     @cached_property
     def environments(self) -> dict[UUID, Environment]:
@@ -102,6 +121,19 @@ class Overview:
     @cached_property
     def rollbacks(self) -> list[Rollback]:
         return list_unfinished_rollbacks(self.organisation_id, self.visibility)
+
+    @cached_property
+    def manual_steps(self) -> dict[UUID, Step]:
+        """The manual step that each run is waiting for, by run ID. No query unless a run needs an operator."""
+        waiting_runs = [run for run in self.rollbacks if run.state == RollbackState.NEEDS_OPERATOR]
+        steps = Step.objects.filter(rollback__in=waiting_runs, kind="human", state=StepState.RUNNING)
+        return {step.rollback_id: step for step in steps.only("rollback", "name")}
+
+    @property
+    def triggered_pages(self) -> QuerySet[Page]:
+        """The visible unacknowledged pages of the open incidents. No query unless an incident has one."""
+        incidents = [incident for incident in self.incidents if incident.is_paging]
+        return filter_by_visibility(Page.objects.triggered().filter(incident__in=incidents), self.visibility)
 
     @cached_property
     def incident_rows(self) -> list[IncidentRow]:
@@ -160,11 +192,14 @@ class Overview:
             votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
             newest=Max("requested_at"),
         )
-        inputs: list[object] = [approvals]
+        inputs: list[object] = [approvals, get_open_items(self.organisation_id, self.visibility).count()]
+        inputs += self.triggered_pages.order_by("pk").values_list("pk", "level")
+        inputs += sorted(step.pk for step in self.manual_steps.values())
         for rollback in self.rollbacks:
             inputs += [rollback.number, rollback.state]
         for incident in self.incidents:
-            inputs += [incident.number, incident.next_update_at, incident.is_announced, incident.is_paging]
+            inputs += [incident.number, incident.title, incident.severity, incident.commander_id]
+            inputs += [incident.next_update_at, incident.is_announced]
         return f"{crc32(repr(inputs).encode()):x}"
 
     def load_rows(self, environments: Sequence[Environment]) -> list[EnvironmentRow]:
@@ -197,8 +232,13 @@ def _build_stored_rank() -> Case:
         HAS_FAILED_VERIFICATION | is_rolled_back_or_known_bad, pk=OuterRef("live")
     )
     suspected_releases = Incident.objects.active().filter(drill__isnull=True).values("suspect__release")
+    # A past incident's cause may have been cleared since. Its status is expensive, so compute it only for those.
+    was_blamed = Q(live__release__in=Incident.objects.exclude(suspect__release=None).values("suspect__release"))
+    live_status = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live"))).values("target_status")
+    is_incident_cause = Exact(Subquery(live_status), TargetStatus.INCIDENT_CAUSE.value)
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),
+        When(was_blamed & Q(is_incident_cause), then=BAD_RELEASE),
         When(Exists(bad_live_release), then=BAD_RELEASE),
         When(~Q(stuck_reason=""), then=BAD_RELEASE),  # a rollout has failed to replace the serving release
         When(host_report__has_key="live_problem", then=BAD_RELEASE),  # reported by the hosting provider

@@ -10,6 +10,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, get_organisation_time_zone
+from apps.accounts.permission_codes import PROPOSE
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.drills.models import Drill
@@ -45,6 +46,8 @@ def list_follow_ups(organisation_id: UUID) -> list[DueItem]:
             _get_start_time(drill.day, drill.organisation),
             drill.leader.name_with_status,
             _get_list_url(),
+            permission=PROPOSE,
+            assignee_id=drill.leader_id,
         )
         for drill in drills.select_related("playbook", "leader", "organisation")
         if drill.leader

@@ -7,10 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from django.db import DatabaseError, connections, transaction
 
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item, ItemCompletion
 from apps.core.exceptions import ForbiddenError, InvalidInputError
-from apps.dashboard.due_items import list_due_items
+from apps.dashboard.due_items import get_open_items
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.checklists.conftest import ITEMS
@@ -65,10 +66,10 @@ def test_invalid_completion_is_rejected(item, ian, fields):
 
 
 def test_open_item_with_due_time_is_a_follow_up(item, ian, environment):
-    follow_ups = list_due_items(environment.organisation_id)
-    assert [follow_up.title for follow_up in follow_ups] == ["Compare row counts"]
+    follow_ups = get_open_items(environment.organisation_id, FULL_VISIBILITY)
+    assert [follow_up.text for follow_up in follow_ups] == ["Compare row counts"]
     lifecycle.set_item_result(item, by=ian, result="done")
-    assert list_due_items(environment.organisation_id) == []
+    assert not get_open_items(environment.organisation_id, FULL_VISIBILITY)
 
 
 @pytest.mark.django_db(transaction=True)

@@ -11,11 +11,11 @@ from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.paging.models import Page, PageLevel
 from apps.releases.marking import mark_unfit
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
+from tests.dashboard.support import create_page
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory, record_probe_round
@@ -94,23 +94,6 @@ def test_overdue_update_needs_only_those_who_can_post_it(regions, commander):
     assert list_actions(add_scoped_person(regions[0], ["see", "see_internal"])) == []
 
 
-def test_page_needs_the_commander_until_it_is_acknowledged(regions, commander):
-    incident = IncidentFactory(environment=regions[0])
-    Incident.objects.update(commander=commander)
-    now = timezone.now()
-    incident.pages.create(
-        organisation=incident.organisation,
-        environment=regions[0],
-        level=PageLevel.values[0],
-        triggered_at=now,
-        routed_at=now,
-    )
-    assert list_actions(commander)[0] == "View page"
-
-    Page.objects.update(acknowledged_at=now, escalates_at=None)
-    assert "View page" not in list_actions(commander)
-
-
 def test_stopped_rollback_comes_first(scenario):
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.outside.inject_fault("status", status=401, slug="vercel", times=10)
@@ -125,7 +108,7 @@ def test_query_count_does_not_depend_on_incidents_or_environments(regions, add_r
     query_counts = []
     for names in (["first"], ["second", "third", "fourth"]):
         for environment in add_regions(regions[0].service, names):
-            IncidentFactory(environment=environment)
+            create_page(IncidentFactory(environment=environment))
         Deployment.objects.filter(version="v3.8.0").update(verification_state="failed")
         browser.get("/")
         with CaptureQueriesContext(connection) as queries:

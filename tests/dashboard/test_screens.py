@@ -8,8 +8,10 @@ from django.db import connections
 from playwright.sync_api import expect
 
 from apps.deployments.models import Deployment, Environment, Release, Service
+from apps.incidents.models import Incident
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
+from tests.dashboard.support import create_page
 from tests.deployments.factories import ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.readiness.reporting.conftest import build_failure
@@ -41,6 +43,7 @@ def test_overview_shows_a_new_approval_on_the_first_screen(settings, scenario, a
     for environment in (scenario.environment, *regions):
         store_check(environment)
     IncidentFactory(environment=regions[0], title="Captions load slowly", severity="P3")
+    Incident.objects.update(commander=scenario.rae)
 
     with open_overview(settings, scenario.ava) as page:
         playbook = ONLY_HOSTING.replace("steps:", "losses: [Carts are emptied.]\nsteps:")
@@ -56,6 +59,23 @@ def test_overview_shows_a_new_approval_on_the_first_screen(settings, scenario, a
         assert_accessible(page)
         page.set_viewport_size(PHONE_SCREEN)
         assert_first_screen(page, *required, rows.first, max_words=110)
+
+
+def test_page_is_acknowledged_from_the_first_screen(settings, scenario):
+    scenario.propose(ONLY_HOSTING)
+    incident = IncidentFactory(environment=scenario.environment, title="New uploads fail")
+    create_page(incident)
+
+    with open_overview(settings, scenario.ava) as page:
+        assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        acknowledge = page.get_by_role("button", name="Acknowledge")
+        assert_first_screen(page, acknowledge, page.get_by_role("link", name="Review rollback"), max_words=110)
+
+        acknowledge.click()
+
+        page.wait_for_url(f"**{incident.get_absolute_url()}")
+        expect(page.get_by_text(f"Acknowledged by {scenario.ava.name}").first).to_be_visible()
 
 
 def test_service_page_opens_on_the_failing_check(settings, regions, commander, store_check):

@@ -5,21 +5,22 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
+from uuid import UUID
 
-from apps.accounts.permissions import ORGANISATION_SCOPE, Scope
 from apps.core.hooks import RequiredHook
 from apps.incidents.models import Incident
 
 
 @dataclass(frozen=True)
 class DueItem:
-    """A follow-up with a due time. Only people who can see `scope` are shown it."""
+    """A follow-up with a due time. Completing it requires `permission`."""
 
     title: str
     due_at: datetime
-    text: str = ""
-    url: str = ""
-    scope: Scope = ORGANISATION_SCOPE
+    text: str
+    url: str
+    permission: str
+    assignee_id: UUID | None = None
 
 
 _resolution_blocker: RequiredHook[Callable[[Incident], str]] = RequiredHook("resolution blocker")

@@ -39,11 +39,11 @@ from rollback_portal.text import format_count, join_names
 
 
 @transaction.atomic
-def take_command(incident: Incident, *, by: Person) -> Incident:
-    """Make `by` the incident commander. Idempotent."""
+def take_command(incident: Incident, *, by: Person, if_unassigned: bool = False) -> Incident:
+    """Make `by` the incident commander. Idempotent. With `if_unassigned`, an existing commander stays in command."""
     incident = _lock_active(incident)
     may_lead(by, incident).raise_if_denied()
-    if incident.commander_id == by.pk:
+    if incident.commander_id == by.pk or (if_unassigned and incident.commander_id):
         return incident
     incident.commander = by
     incident.save(update_fields=["commander"])

@@ -65,8 +65,12 @@ def update_commander(request: Request, pk: UUID) -> HttpResponse:
         )
     form = CommanderForm(request.POST, incident=incident, person=request.person)
     if form.is_taking_command:
-        lifecycle.take_command(incident, by=request.person)
-        messages.success(request, "You are now the incident commander.")
+        incident = lifecycle.take_command(incident, by=request.person, if_unassigned=form.expects_no_commander)
+        if incident.commander and incident.commander != request.person:
+            advice = "To take over, select Take command under More actions."
+            messages.warning(request, f"{incident.commander.name} is already the incident commander. {advice}")
+        else:
+            messages.success(request, "You are now the incident commander.")
         return redirect(incident)
     if not form.is_valid():
         return render_action_form(request, incident, form, "Assign commander")

@@ -220,6 +220,11 @@ class CommanderForm(EditForm):
         """Whether the user pressed the button that takes command, which submits no commander."""
         return "commander" not in self.data
 
+    @property
+    def expects_no_commander(self) -> bool:
+        """Whether the incident had no commander when that button was rendered."""
+        return "if_unassigned" in self.data
+
 
 class AffectedForm(EditForm):
     """Selects the affected components and clients."""
