@@ -117,7 +117,7 @@ def _build_release_result(release: Deployment) -> SearchResult:
     return SearchResult(
         id=str(release.pk),
         title=release.version,
-        url=f"{reverse('releases:service', args=[release.service.slug])}#deployment-{release.pk}",
+        url=release.history_url,
         detail=" · ".join(filter(None, (location, release.commit[:SHORT_COMMIT_LENGTH], release.summary))),
         timestamp=release.deployed_at,
     )

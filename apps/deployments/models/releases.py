@@ -6,6 +6,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Collate
+from django.urls import reverse
 
 from apps.deployments.models.configuration import DeploymentConfigurationFields
 from apps.deployments.models.images import DeploymentImageFields
@@ -139,6 +140,12 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
 
     def __str__(self) -> str:
         return self.version
+
+    @property
+    def history_url(self) -> str:
+        """The URL of its row in the service's deployment history."""
+        query = {"deployment": str(self.pk)}
+        return reverse("releases:service", args=[self.service.slug], query=query, fragment=f"deployment-{self.pk}")
 
     @property
     def verification(self) -> Verification:

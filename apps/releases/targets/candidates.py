@@ -185,7 +185,7 @@ def list_targets(
     host_report = fetch_host_report(environment) if query_host else None
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
     newest_first = environment.deployments.order_by("-deployed_at", "-pk")
-    targets = _load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility)
+    targets = load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility)
     if allow_unverified:
         eligible_targets = [target for target in targets if target.is_eligible]
     else:
@@ -200,10 +200,10 @@ def list_targets(
     older_eligible = filter_default_targets(before_issue.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
     older_eligible_ids = older_eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]
     selection = older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
-    return targets + _load_targets(environment, selection, before, host_report, visibility)
+    return targets + load_targets(environment, selection, before, host_report, visibility)
 
 
-def _load_targets(
+def load_targets(
     environment: Environment,
     selection: QuerySet[Deployment],
     issue_started_at: datetime | None,

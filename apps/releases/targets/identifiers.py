@@ -82,12 +82,12 @@ def _require_unambiguous(text: str, matches: list[Deployment]) -> None:
 
 
 def list_unstored_releases(environment: Environment) -> list[HostedDeployment]:
-    """Return the latest releases that the hosting provider can roll back to, but that the portal has not stored.
+    """Return the releases that the hosting provider can roll back to, but that the portal has not stored.
 
     Queries the provider, with a timeout and a cache.
     """
     releases = _list_unstored(environment, fetch_host_report(environment))
-    return [release for release in releases if can_serve_again(release)][:MAX_UNSTORED_RELEASES]
+    return [release for release in releases if can_serve_again(release)]
 
 
 def list_unstored_builds(environment: Environment) -> list[HostedDeployment]:

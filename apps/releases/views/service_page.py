@@ -31,8 +31,15 @@ from apps.health.page_changes import compute_digest, get_current_changes
 from apps.incidents.causes import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, select_proposal_target
+from apps.releases.targets.candidates import (
+    MAX_RECENT_TARGETS,
+    Target,
+    list_targets,
+    load_targets,
+    select_proposal_target,
+)
 from apps.releases.targets.fitness import FitnessResult
+from apps.releases.targets.pagination import get_deployment_page
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
 from apps.releases.tracking.traffic import TrafficSlot, get_traffic_slots
@@ -105,6 +112,19 @@ class EnvironmentPanel:
     def rollback_target(self) -> Target | None:
         """The default target, or None."""
         return select_proposal_target([row.target for row in self.history])
+
+
+@dataclass(frozen=True)
+class HistoryPage:
+    """One page of an environment's deployments. Its last row is also the first row of the next page."""
+
+    environment: Environment
+    rows: Sequence[HistoryRow]
+    is_latest: bool
+
+    @property
+    def next_deployment(self) -> Deployment | None:
+        return self.rows[MAX_RECENT_TARGETS - 1].target.deployment if len(self.rows) >= MAX_RECENT_TARGETS else None
 
 
 def build_environment_panels(
@@ -235,15 +255,32 @@ def _build_panel(
         environment=environment,
         pin=environment.open_pins[0] if environment.open_pins else None,
         freezes=[freeze for freeze in freezes if freeze.covers(environment)],
-        history=[
-            HistoryRow(target, describe_changes(target.deployment), target.eligibility.describe(internal_visibility))
-            for target in targets
-        ],
+        history=_build_history(targets, internal_visibility),
         live_status=get_live_status(environment),
         traffic_slots=_list_traffic_slots(environment, deployments),
         reservation=reservation,
         window=window,
     )
+
+
+def _build_history(targets: Sequence[Target], internal_visibility: Visibility) -> list[HistoryRow]:
+    return [
+        HistoryRow(target, describe_changes(target.deployment), target.eligibility.describe(internal_visibility))
+        for target in targets
+    ]
+
+
+def get_history_page(
+    panel: EnvironmentPanel, deployment_id: str, release_visibility: Visibility, internal_visibility: Visibility
+) -> HistoryPage:
+    """Return the latest deployments or, if `deployment_id` is an older one of this environment, the page from it."""
+    environment = panel.environment
+    older: list[Target] = []
+    latest_ids = [str(row.target.deployment.pk) for row in panel.history[: MAX_RECENT_TARGETS - 1]]
+    if deployment_id and deployment_id not in latest_ids:
+        deployments = get_deployment_page(environment, deployment_id)
+        older = load_targets(environment, deployments, None, None, release_visibility)
+    return HistoryPage(environment, _build_history(older, internal_visibility) or panel.history, is_latest=not older)
 
 
 def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze]) -> EnvironmentPanel:

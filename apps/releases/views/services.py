@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from uuid import UUID
 
 from django.contrib import messages
@@ -35,11 +36,12 @@ from apps.releases.overview import get_production_environments
 from apps.releases.targets import image_checks
 from apps.releases.targets.probe import probe_targets
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
+from apps.releases.tracking.discovery import infer_version
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification import accept_pages
 from apps.releases.views.forms import DeploymentForm, VerdictForm
-from apps.releases.views.service_page import build_environment_panels
+from apps.releases.views.service_page import build_environment_panels, get_history_page
 from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
@@ -47,7 +49,6 @@ from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 SERVICE_SEARCH_FIELDS = ("name", "slug")
 ENVIRONMENT_SEARCH_FIELDS = ("service__name", "service__slug", "name", "public_url", "live__version")
 MANUAL_SYNC_TIMEOUT_SECONDS = 5.0  # the user is waiting for the page
-MAX_SUGGESTED_RELEASES = 10
 
 
 @require_GET
@@ -101,6 +102,11 @@ def service_detail(request: Request, slug: str) -> HttpResponse:
         "dependencies": list_dependencies(service, request.person),
         "dependents": get_dependents(service, request.person),
         "panels": panels,
+        "histories": [
+            get_history_page(panel, request.GET.get("deployment", ""), release_visibility, internal_visibility)
+            for panel in panels
+            if panel.shows_releases
+        ],
         "shows_releases": any(panel.shows_releases for panel in panels),
         "freezes": sorted(freezes, key=lambda freeze: freeze.created_at),
         "internal_visibility": internal_visibility,
@@ -143,7 +149,7 @@ def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -
         raise InvalidInputError("Enter a reason. Nothing was changed.", field="reason")
     mark_deployment = mark_good if form.cleaned_data["good"] == "yes" else mark_unfit
     mark_deployment(deployment, by=request.person, reason=form.cleaned_data["reason"])
-    return redirect(reverse("releases:service", args=[slug], fragment=f"deployment-{deployment.pk}"))
+    return redirect(deployment.history_url)
 
 
 @require_POST
@@ -186,4 +192,4 @@ def _list_unregistered_releases(environment: Environment) -> list[HostedDeployme
     registered_references = set(environment.deployments.filter(discovered=False).values_list("reference", flat=True))
     unique_releases = dict.fromkeys(host_report.deployments.values())  # a release is listed once per reference
     unregistered = [release for release in unique_releases if registered_references.isdisjoint(release.references)]
-    return unregistered[:MAX_SUGGESTED_RELEASES]
+    return [replace(release, version=infer_version(release.reference, release)) for release in unregistered]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from django.http import HttpResponse
 from django.shortcuts import render
@@ -28,9 +29,10 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
 from apps.releases.targets import (
     Target,
+    TargetPage,
     explain_no_target,
     get_eligibility,
-    list_targets,
+    get_target_page,
     list_unstored_builds,
     list_unstored_releases,
     select_proposal_target,
@@ -113,6 +115,16 @@ class ProposalPage:
         """A copy of the incident whose `environment` is the selected one."""
         return focus_on_environment(self.submission.incident, self.environment)
 
+    @cached_property
+    def _target_page(self) -> TargetPage:
+        return get_target_page(
+            self.environment,
+            self.incident.started_at if self.kind == "rollback" else None,  # a rollback target should predate the issue
+            cursor=self.form.get_text("target_page"),
+            selected=self.form.get_selection("target"),
+            visibility=get_release_visibility(self.request.person),
+        )
+
     @property
     def _switch_heading(self) -> str:
         return f"Roll {'forward' if self.kind == 'forward' else 'back'} {self.environment}"
@@ -190,7 +202,8 @@ class ProposalPage:
             **self._build_effects_context(preview, filter_steps(definition, facts), schema_verdict),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
-            "target_options": options,
+            "target_options": [option for option in options if option.target in self._target_page.listed],
+            "target_page": self._target_page if options else None,
             "selected_target": selected_target,
             "selected_target_id": target_id,
             "unstored_releases": unstored_releases,
@@ -248,7 +261,9 @@ class ProposalPage:
         if not needs_target(definition, self.environment):
             return []
         is_rollback = self.kind == "rollback"
-        targets = _list_targets(self.request, self.incident, is_rollback=is_rollback)
+        # The live release is selectable only to undo a rollout in progress.
+        can_undo_rollout = is_rollback and self.environment.desired_id not in (None, self.environment.live_id)
+        targets = [target for target in self._target_page.targets if can_undo_rollout or not target.is_live]
         verdicts = _assess_schema_compatibility(targets, self.incident, definition, inputs) if is_rollback else {}
         return [TargetOption(target, verdicts.get(str(target.deployment.pk))) for target in targets]
 
@@ -306,16 +321,6 @@ def _drop_previous_playbook_defaults(form: ProposalForm, playbooks: PlaybookOpti
     for playbook, definition in playbooks:
         if playbook.slug == form.cleaned_data["rendered_playbook"] and playbook.slug != selected.slug:
             form.drop_unedited_inputs(definition)
-
-
-def _list_targets(request: Request, incident: Incident, *, is_rollback: bool) -> list[Target]:
-    """Return the selectable releases. The live one is among them only to undo a rollout in progress."""
-    environment = incident.environment
-    issue_started_at = incident.started_at if is_rollback else None  # a rollback target should predate the issue
-    targets = list_targets(environment, issue_started_at, visibility=get_release_visibility(request.person))
-    is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
-    can_undo_rollout = is_rollback and is_rolling_out
-    return [target for target in targets if can_undo_rollout or not target.is_live]
 
 
 def _build_facts(

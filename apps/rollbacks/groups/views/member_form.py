@@ -13,7 +13,7 @@ from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Input
 from apps.playbooks.models import Playbook
-from apps.releases.targets import Target, list_targets, list_unstored_releases, select_proposal_target
+from apps.releases.targets import Target, get_target_page, list_unstored_releases, select_proposal_target
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
@@ -42,6 +42,7 @@ class MemberForm(forms.Form):
             "release again.",
         }
     )
+    target_page = forms.CharField(required=False, label="Show older releases", widget=forms.Select)
     include_unregistered = forms.BooleanField(required=False, label="Include unregistered releases")
     playbook = forms.ChoiceField(
         error_messages={"required": "No published playbook can run with this environment's connections."}
@@ -68,7 +69,16 @@ class MemberForm(forms.Form):
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
-        self.targets = _list_targets(incident, environment)
+        self.page = get_target_page(
+            environment,
+            incident.started_at,
+            cursor=values.get("target_page", ""),
+            selected=values.get("target", ""),
+            query_host=False,
+        )
+        # While another release is rolling out, choosing the live release undoes that rollout.
+        is_rolling_out = environment.desired_id not in (None, environment.live_id)
+        self.targets = [target for target in self.page.targets if is_rolling_out or not target.is_live]
 
         self.selected_playbook = None
         self.input_specs: Sequence[Input] = ()
@@ -94,7 +104,10 @@ class MemberForm(forms.Form):
     def _populate_choices(self, playbooks: PlaybookOptions, max_stage: int) -> None:
         self._set_choices("stage", [(number, f"Stage {number}") for number in range(1, max_stage + 1)])
         self._set_choices("playbook", [(playbook.slug, playbook.name) for playbook, _ in playbooks])
-        target_choices = [(str(target.deployment.pk), target.label) for target in self.targets]
+        self.fields["target_page"].widget.choices = self.page.cursor_choices
+        target_choices = [
+            (str(target.deployment.pk), target.label) for target in self.targets if target in self.page.listed
+        ]
         target_choices += [(release.reference, _format_hosted_release(release)) for release in self.unstored_releases]
         self._set_choices("target", [("", "Select a release"), *target_choices])
         if self.values.get("include_unregistered") and not self.unstored_releases:
@@ -107,6 +120,8 @@ class MemberForm(forms.Form):
             self.fields[f"input-{spec.name}"] = build_input_field(spec)
         if self.keeps_release:  # the playbook leaves the live release in place, so there is no target to select
             del self.fields["target"], self.fields["reason"]
+        if self.keeps_release or not self.page.cursor_choices:
+            del self.fields["target_page"]
         if self.keeps_release or "hosting" not in self.environment.connected_roles:
             del self.fields["include_unregistered"]
 
@@ -192,14 +207,6 @@ class MemberForm(forms.Form):
 
     def _set_choices(self, field_name: str, choices: Sequence[tuple[int | str, str]]) -> None:
         self.fields[field_name].choices = choices  # type: ignore[attr-defined]
-
-
-def _list_targets(incident: Incident, environment: Environment) -> list[Target]:
-    """Return the releases that the user can roll back to."""
-    # While another release is rolling out, choosing the live release undoes that rollout.
-    is_rolling_out = environment.desired_id is not None and environment.desired_id != environment.live_id
-    targets = list_targets(environment, incident.started_at, query_host=False)
-    return [target for target in targets if is_rolling_out or not target.is_live]
 
 
 def _has_identifier(target: Target, identifier: str) -> bool:
