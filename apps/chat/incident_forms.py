@@ -93,6 +93,7 @@ def submit_declaration(person: Person, submission: FormSubmission) -> Message:
         privacy_at_risk=bool(values.get("privacy_at_risk")),
     )
     text = f"{incident.reference} {incident.severity}: {incident.title}\nYou are the incident commander."
+    text += " No one was paged. To call for help, use the `page` command."
     return _build_confirmation("Incident declared", text, incident)
 
 

@@ -15,7 +15,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import copy_for_viewer, get_overall_health
 from apps.incidents.models import Incident
-from apps.incidents.permissions import can_see_internal
+from apps.incidents.permissions import can_see_internal, may_lead
 from apps.incidents.states import IncidentState
 from apps.notifications.time_format import format_local_time
 from apps.rollbacks.models import Rollback
@@ -88,6 +88,8 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
         buttons.append(build_command_button("Post update", f"update {incident.reference}"))
     if not incident.resolved_at and may_propose(person, incident.environment):
         buttons.append(build_command_button("Propose rollback", f"propose {incident.reference}"))
+    if not incident.resolved_at and may_lead(person, incident):
+        buttons.append(build_command_button("Page someone", f"page {incident.reference}"))
 
     text = "\n".join([card.text, *stage_lines]) + _describe_latest_update(person, incident, Visibility.INTERNAL)
     return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))

@@ -23,7 +23,7 @@ from apps.accounts.authentication import may_proceed_under_mfa_policy
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import require_confirmation
-from apps.chat import incident_forms, proposal_form
+from apps.chat import proposal_form
 from apps.chat.buttons import affects_production
 from apps.chat.command_context import build_link_button, get_submitted_incident
 from apps.chat.models import ChatSubmission
@@ -51,18 +51,13 @@ RETENTION = timedelta(days=7)
 TIMEOUT_SECONDS = 10.0
 MAX_ID_LENGTH = 80  # of a chat account or dialog
 CONFIRMATION_MESSAGE = "Confirm your request in the portal. It cannot be granted until you do."
-SUBMIT_FUNCTIONS: dict[str, Callable[[Person, FormSubmission], Dialog]] = {
-    incident_forms.DECLARE_FORM: incident_forms.submit_declaration,
-    incident_forms.UPDATE_FORM: incident_forms.submit_update,
-    incident_forms.NOTE_FORM: incident_forms.submit_note,
-    incident_forms.RESOLVE_FORM: incident_forms.submit_resolution,
-    proposal_form.INCIDENT_FORM: proposal_form.submit_incident,
-    proposal_form.PROPOSAL_FORM: proposal_form.submit_proposal,
-}
+SubmitFunction = Callable[[Person, FormSubmission], Dialog]
 
 
 @transaction.atomic
-def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) -> Dialog:
+def submit(
+    connection: Connection, interaction: ChatInteraction, submit_functions: Mapping[str, SubmitFunction], *, by: Person
+) -> Dialog:
     """Apply a form submitted from chat and return the dialog to show next. Raises ApplicationError.
 
     The result is stored in a `ChatSubmission`, so that a repeated submission returns it without applying the form
@@ -71,7 +66,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
     submission = interaction.submission
     assert submission is not None
     may_proceed_under_mfa_policy(by).raise_if_denied()
-    if submission.form not in SUBMIT_FUNCTIONS:
+    if submission.form not in submit_functions:
         raise InvalidInputError("This form is no longer supported. Run the command again.")
     stored, is_new = ChatSubmission.objects.get_or_create(
         organisation_id=connection.organisation_id,
@@ -84,7 +79,7 @@ def submit(connection: Connection, interaction: ChatInteraction, *, by: Person) 
         return _deserialize_result(stored.result)
 
     submitted_at = database_now()
-    submit_form = SUBMIT_FUNCTIONS[submission.form]
+    submit_form = submit_functions[submission.form]
     with timezone.override(get_person_time_zone(by)):
         dialog = submit_form(by, submission)
     if not isinstance(dialog, Message):

@@ -22,6 +22,7 @@ from apps.incidents.impact import build_run_filter
 from apps.incidents.models import Incident
 from apps.incidents.page import Entry, get_related_info
 from apps.incidents.permissions import may_lead
+from apps.paging.status import list_recent
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import get_pending, get_updates
@@ -113,6 +114,7 @@ def build_viewer_context(situation: Situation, person: Person, *, include_detail
         "warnings": load_warnings(situation, person),
         "may_write_update": may_write_update(person, situation.incident),
         "include_details": include_details,
+        "recent_pages": list_recent(situation.incident) if include_details and situation.related_rows.has_pages else [],
         "related_info": get_related_info(situation.incident, person) if include_details else None,
     }
 

@@ -62,7 +62,7 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     if related_rows.has_retained_assessments:
         warnings.unconfirmed_change = find_unconfirmed_change(incident, person)
     if related_rows.has_open_pages:
-        warnings.paging_statuses = list_unacknowledged(incident)
+        warnings.paging_statuses = list_unacknowledged(incident, person)
     if related_rows.has_pending_acknowledgements:
         warnings.unacknowledged_names = list_person_names(get_acknowledgements(incident).filter(acknowledged_at=None))
     if related_rows.has_internal_dependencies and not incident.resolved_at:

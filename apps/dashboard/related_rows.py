@@ -24,6 +24,7 @@ class RelatedRows:
     has_runs: bool
     has_approved_runs: bool
     has_notes: bool
+    has_pages: bool
     has_open_pages: bool
     has_pending_acknowledgements: bool
     has_retained_assessments: bool
@@ -52,6 +53,7 @@ def _build_flags() -> JSONObject:
         has_runs=Exists(Rollback.objects.filter(incident_filter)),
         has_approved_runs=Exists(Rollback.objects.filter(incident_filter, approved_at__isnull=False)),
         has_notes=Exists(Note.objects.filter(incident_filter)),
+        has_pages=Exists(Page.objects.filter(incident=OuterRef("pk"))),
         has_open_pages=Exists(open_pages),
         has_pending_acknowledgements=Exists(pending_acknowledgements),
         has_retained_assessments=Exists(RetainedAssessment.objects.in_force().filter(incident=OuterRef("pk"))),

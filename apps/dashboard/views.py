@@ -27,6 +27,7 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal, may_declare
 from apps.incidents.timeline import overview_stream, page_stream, poll_incident, poll_overview
 from apps.incidents.views import DeclareForm, get_incident_or_404, get_internal_incident
+from apps.paging.declaration import build_paging_option, page_if_selected
 from apps.people.audit_log import may_read_audit_log
 from apps.rollbacks.advice import get_declaration_context
 from apps.status_pages.views import render_stakeholder_home
@@ -108,9 +109,14 @@ def new_incident(request: Request) -> HttpResponse:
         except InvalidInputError as error:
             add_form_error(form, error)
         else:
+            page_if_selected(request, incident)
             show_dst_notes(request, form)
             return redirect(f"{incident.get_absolute_url()}{triage_form.build_query()}")
-    context = {"form": form, "triage": get_declaration_context(request.person, request.POST)}
+    context = {
+        "form": form,
+        "triage": get_declaration_context(request.person, request.POST),
+        "paging": build_paging_option(request.person, form, request.POST),
+    }
     return render(request, "incidents/new.html", context, status=422 if form.errors else 200)
 
 

@@ -5,18 +5,28 @@ from __future__ import annotations
 from datetime import datetime
 from uuid import UUID
 
-from ninja import Field, Query, Router
+from ninja import Field, Query, Router, Status
 
+from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_internal_visibility, may
+from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import get_unmerged_or_404
-from apps.paging import lifecycle, status
+from apps.paging import lifecycle, manual_paging, status
 from apps.paging.escalation import MAX_REPEATS
 from apps.paging.models import Page, PageLevel, PageState, StopReason
 from apps.web import rest_api
 from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
+
+
+class NewPage(rest_api.Body):
+    """Whom to page. Without `user` or `role`, the on-call responder is paged."""
+
+    user: str | None = Field(None, min_length=1, description="A user's ID or email.")
+    role: str | None = Field(None, min_length=1, description="A role's slug.")
+    message: str = Field("", max_length=manual_paging.MAX_MESSAGE_LENGTH)
 
 
 class OnCallPageRecipient(rest_api.ResponseSchema):
@@ -36,7 +46,15 @@ class OnCallPageResponse(rest_api.ResponseSchema):
     title: str
     severity: str
     state: PageState
-    level: PageLevel = Field(description="The escalation level. `administrators` means that no one on call responded.")
+    outcome: status.PageOutcome = Field(description="`undelivered`: every channel failed. `closed`: never answered.")
+    sender: str | None = Field(description="The name of the user who sent the page. Null for an automatic page.")
+    user: UUID | None = Field(description="The user that the page targets, if any.")
+    role: str | None = Field(description="The slug of the role that the page targets, if any.")
+    message: str
+    level: PageLevel = Field(
+        description="The escalation level. `administrators` means that no one on call responded. "
+        "A page to a user or a role stays at `primary`."
+    )
     recipients: list[OnCallPageRecipient]
     triggered_at: datetime
     escalates_at: datetime | None = Field(description="When the page next escalates or repeats.")
@@ -56,6 +74,10 @@ class OnCallPageResponse(rest_api.ResponseSchema):
             page,
             incident=page.incident_id,
             alert=page.alert_id,
+            outcome=status.get_outcome(page),
+            sender=page.sender.name if page.sender else None,
+            user=page.target_person_id,
+            role=page.target_role.slug if page.target_role else None,
             level=PageLevel(page.level),
             recipients=recipients,
             acknowledged_by=page.acknowledged_by.name if page.acknowledged_by else None,
@@ -72,9 +94,40 @@ def list_pages(request: Request, id: str, listing: Query[rest_api.Listing]) -> r
     return rest_api.paginate(request, pages, render=OnCallPageResponse.from_model)
 
 
+@router.post("/incidents/{id}/pages", response={201: OnCallPageResponse}, summary="Page someone")
+@rest_api.idempotent
+def create_page(request: Request, id: str, body: NewPage) -> Status[OnCallPageResponse]:
+    """Returns 422 `no_recipient` if no one can be paged. An identical, unanswered page is reused for a minute."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    person = rest_api.require_person(request)
+    incident = get_unmerged_or_404(request, id)
+    manual_paging.require_may_page(person, incident)
+    target: manual_paging.PageTarget = None
+    if body.user:
+        lookup = {"email__iexact" if "@" in body.user else "pk": body.user}
+        target = rest_api.resolve_reference(Person, request, "user", **lookup)
+    if body.role:
+        target = rest_api.resolve_reference(Role, request, "role", slug=body.role)
+    if body.user and body.role:
+        raise InvalidInputError("Specify either a user or a role.", field="role")
+    page = manual_paging.send_page(incident, by=person, target=target, message=body.message)
+    return Status(201, OnCallPageResponse.from_model(page))
+
+
+@router.post("/pages/{id}/cancellation", response=OnCallPageResponse, summary="Cancel a manual page")
+def cancel_page(request: Request, id: str) -> OnCallPageResponse:
+    """Changes nothing if the page is already acknowledged or closed."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    person = rest_api.require_person(request)
+    return OnCallPageResponse.from_model(lifecycle.cancel(rest_api.get_or_404(Page, request, pk=id), by=person))
+
+
 @router.post("/pages/{id}/acknowledgement", response=OnCallPageResponse, summary="Acknowledge a page")
 def acknowledge_page(request: Request, id: str) -> OnCallPageResponse:
-    """Also acknowledges the incident's other pages for the same environment. Repeating the call changes nothing."""
+    """Also acknowledges the incident's other pages for the same environment. Repeating the call changes nothing.
+
+    Manual pages are included only if you received them. Only a recipient can acknowledge a page to a user or a role.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     page = lifecycle.acknowledge(rest_api.get_or_404(Page, request, pk=id), by=person)

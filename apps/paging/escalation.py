@@ -64,7 +64,7 @@ def escalate(page: Page) -> None:
     page.save(update_fields=["level", "escalates_at"])
     if is_last_level:
         _record_warning(page)
-    _send_to_people(page, next_level, people)
+    send_to_people(page, next_level, people)
 
 
 def follow_schedule(page: Page) -> bool:
@@ -72,7 +72,7 @@ def follow_schedule(page: Page) -> bool:
     if page.escalates_at is None:  # it is at an external pager, or has used up its repeats
         return True
     for level in recipients.ON_CALL_LEVELS:
-        _send_to_people(page, level, _list_new_recipients(page, level))
+        send_to_people(page, level, _list_new_recipients(page, level))
         if level == page.level:
             return bool(_list_reachable(page, level))
     return True
@@ -85,7 +85,7 @@ def _repeat(page: Page) -> None:
     page.escalates_at = None if is_last_repeat else database_now() + REPEAT_INTERVAL
     page.save(update_fields=["repeat_count", "escalates_at"])
     for level in (*recipients.ON_CALL_LEVELS, PageLevel.ADMINISTRATORS):
-        _send_to_people(page, level, _list_new_recipients(page, level))
+        send_to_people(page, level, _list_new_recipients(page, level))
     if is_last_repeat:
         record_event(
             events.PAGE_EXHAUSTED, page, by=SYSTEM, incident=page.incident, title=page.title, limit=MAX_REPEATS
@@ -93,7 +93,7 @@ def _repeat(page: Page) -> None:
 
 
 def _list_reachable(page: Page, level: PageLevel) -> list[Person]:
-    members = recipients.list_reachable(level, page.environment)
+    members = recipients.list_reachable(level, page.environment, page.sender)
     return [person for person in members if recipients.has_access(person, page.incident.environment)]
 
 
@@ -114,7 +114,7 @@ def _get_deduplication_key(page: Page) -> str:
     return f"page:{page.pk}:repeat-{page.repeat_count}" if page.repeat_count else f"page:{page.pk}"
 
 
-def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> None:
+def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> None:
     """Queue the page on all their personal channels, overriding quiet hours."""
     if not people:
         return
@@ -122,10 +122,7 @@ def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> N
     person_ids = {person.pk for person in people}
     deduplication_key = _get_deduplication_key(page)
     related: RelatedObjects = {"incident": page.incident, "page": page, "page_level": level}
-    if level == PageLevel.ADMINISTRATORS:
-        explanation = "You are paged as an administrator, because no one on call has responded."
-    else:
-        explanation = f"You are the {level.label}."
+    explanation = _explain_routing(page, level)
     if page.repeat_count:
         explanation += f" This is repeat {page.repeat_count} of {MAX_REPEATS}."
     emailed_ids = _attach_failure_emails(page, level, people)
@@ -157,12 +154,24 @@ def _send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> N
     _record_recipients(page, level, [person.name for person in people if person.pk in paged_ids])
 
 
+def _explain_routing(page: Page, level: PageLevel) -> str:
+    if page.target_role:
+        return f"You are paged in your role as {page.target_role.name}."
+    if page.target_person_id:
+        return "Only you received this page."
+    if level != PageLevel.ADMINISTRATORS:
+        return f"You are the {level.label}."
+    if page.sender_id:
+        return "You are paged because no other on-call responder is available."
+    return "You are paged as an administrator, because no one on call has responded."
+
+
 def _attach_failure_emails(page: Page, level: PageLevel, people: Sequence[Person]) -> list[UUID]:
     """Count recent emails about a failed verification as a new page's emails, and return their recipients.
 
     Their links then lead to the incident, where the page can be acknowledged.
     """
-    failure = None if page.alert_id else find_live_failure(page.environment)
+    failure = None if page.alert_id or page.sender_id else find_live_failure(page.environment)
     if failure is None or page.notifications.exclude(page_level="").exists():
         return []
     emails = Notification.objects.filter(
@@ -178,12 +187,14 @@ def _attach_failure_emails(page: Page, level: PageLevel, people: Sequence[Person
 
 
 def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> None:
-    if names:
+    if names and not page.is_direct:
         details = {"names": join_names(names, "and"), "level": str(level.label), "title": page.title}
         record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
 
 
 def _record_warning(page: Page) -> None:
+    if page.sender_id and not page.notifications.exists():  # no one on call was tried, as the sender knows
+        return
     was_delivered = page.notifications.exclude(page_level="").filter(state="delivered").exists()
     kind = events.PAGE_UNANSWERED if was_delivered else events.PAGE_UNDELIVERED
     record_event(kind, page, by=SYSTEM, incident=page.incident, title=page.title)

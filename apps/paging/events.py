@@ -3,6 +3,8 @@
 from apps.timeline.event_kinds import register_event_kind
 
 EXTERNAL_INCIDENT_LINKED = register_event_kind("counterpart.named", "{actor} linked {connection} incident {reference}")
+PAGE_SENT = register_event_kind("page.sent", "{actor} paged {names}: {message}")
+PAGE_CANCELLED = register_event_kind("page.cancelled", "{actor} cancelled the page to {target}: {title}")
 PAGE_ROUTED = register_event_kind("page.routed", "Paging {names} ({level}): {title}")
 PAGE_ACKNOWLEDGED = register_event_kind("page.acknowledged", "{actor} acknowledged the page: {title}")
 PAGE_HANDLED_EXTERNALLY = register_event_kind(

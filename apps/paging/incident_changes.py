@@ -30,7 +30,9 @@ def review_pages(event: Event) -> None:
     if incident.resolved_at or not is_urgent(incident) or not _is_reversal(event, incident):
         return
     for environment in get_environments(incident):
-        pages = Page.objects.filter(incident=incident, environment=environment)
+        pages = Page.objects.for_on_call().filter(
+            incident=incident, environment=environment, severity__in=URGENT_SEVERITIES
+        )
         latest = pages.order_by("triggered_at").last()
         if latest is None or latest.stop_reason not in (StopReason.LOWERED, StopReason.DISMISSED):
             continue
@@ -47,7 +49,7 @@ def stop_recovered_pages(event: Event) -> None:
         return
     incident = lifecycle.lock_incident(run.incident_id)
     for page in lifecycle.get_unanswered_pages().filter(
-        incident=incident, environment=run.environment_id, alert=None, triggered_at__lte=event.occurred_at
+        incident=incident, environment=run.environment_id, alert=None, sender=None, triggered_at__lte=event.occurred_at
     ):
         lifecycle.resolve_after_recovery(page)
 
@@ -81,7 +83,8 @@ def transfer_pages(move: Event) -> None:
     later_moves = Event.objects.filter(incident=incident, kind=MOVED.name, seq__gt=move.committed_seq)
     if incident.pk != move.incident_id or incident.resolved_at or later_moves.exists():
         return
-    pages = list(Page.objects.unresolved().filter(incident=incident).order_by("severity", "triggered_at"))
+    _transfer_direct_pages(incident)
+    pages = list(Page.objects.unresolved().for_on_call().filter(incident=incident).order_by("severity", "triggered_at"))
     if not any(page.routed_at < move.occurred_at for page in pages) and not _needs_first_page(incident, move):
         return
 
@@ -107,11 +110,23 @@ def transfer_pages(move: Event) -> None:
     lifecycle.trigger(lifecycle.build_page(incident, cause), recipients.list_pagers(incident.environment))
 
 
+def _transfer_direct_pages(incident: Incident) -> None:
+    """Move direct pages with their incident, and close those whose recipients have all lost access."""
+    affected_ids = get_environment_ids(incident)
+    for page in Page.objects.unresolved().filter(incident=incident).exclude(target_person=None, target_role=None):
+        if not _has_recipient_with_access(page):
+            lifecycle.resolve(page, StopReason.MOVED)
+        elif page.environment_id not in affected_ids:
+            page.environment = incident.environment
+            page.save(update_fields=["environment"])
+
+
 def _needs_first_page(incident: Incident, move: Event) -> bool:
     """Return whether the new team must be paged although no page awaits a handover."""
     roles = set(incident.environment.connections.values_list("role", flat=True))
     has_only_chat = CHAT_ROLE in roles and PAGING_ROLE not in roles  # such a team learns of it from the chat
-    is_paged = incident.pages.filter(routed_at__gte=move.occurred_at).exists() or _is_about_to_page(incident)
+    later_pages = Page.objects.for_on_call().filter(incident=incident, routed_at__gte=move.occurred_at)
+    is_paged = later_pages.exists() or _is_about_to_page(incident)
     return is_urgent(incident) and not has_only_chat and not is_paged
 
 
@@ -122,5 +137,9 @@ def _is_with_new_team(page: Page) -> bool:
         return page.notifications.filter(connection__in=pagers, page_level=PageLevel.PAGER).exists()
 
     # Without a paging service, any recipient who can read the environment's incidents counts as its team.
+    return _has_recipient_with_access(page)
+
+
+def _has_recipient_with_access(page: Page) -> bool:
     people = Person.objects.filter(pk__in=page.notifications.values("person"), active=True)
-    return any(recipients.has_access(person, environment) for person in people)
+    return any(recipients.has_access(person, page.incident.environment) for person in people)

@@ -13,14 +13,14 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Person
 from apps.core.clock import database_now
-from apps.core.exceptions import ALLOWED, PermissionResult, deny
+from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.events import COMMAND_TAKEN, SEVERITY_CHANGED
 from apps.incidents.lifecycle import is_urgent
-from apps.incidents.models import Incident
+from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.incidents.permissions import may_lead
 from apps.notifications.models import Notification
 from apps.paging import escalation, events, recipients
@@ -31,6 +31,7 @@ from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event
 
 DELIVERY_TIMEOUT = timedelta(minutes=1)  # how long a failing delivery may delay the escalation
+NO_ACCESS_MESSAGE = "You do not have access to this page. Nothing was changed."
 
 
 @dataclass(frozen=True)
@@ -41,11 +42,13 @@ class PageCause:
     environment: Environment
     alert: Alert | None = None
     headline: str = ""
+    sender: Person | None = None
+    message: str = ""
 
     @classmethod
     def from_page(cls, page: Page, key: str, environment: Environment) -> PageCause:
         """Return the cause of a page that replaces `page`."""
-        return cls(key, page.severity, page.title, environment, page.alert, page.headline)
+        return cls(key, page.severity, page.title, environment, page.alert, page.headline, page.sender, page.message)
 
 
 def lock_incident(incident_id: UUID) -> Incident:
@@ -70,6 +73,8 @@ def build_page(incident: Incident, cause: PageCause) -> Page:
         severity=cause.severity,
         title=cause.title,
         headline=cause.headline,
+        sender=cause.sender,
+        message=cause.message,
         level=PageLevel.PAGER,
         triggered_at=now,
         routed_at=now,
@@ -86,11 +91,13 @@ def trigger(page: Page, pagers: Sequence[Connection]) -> None:
 
 
 def may_acknowledge(by: Person, page: Page) -> PermissionResult:
-    """Check that `by` can see the page, and was either paged or may lead the incident."""
+    """Check that `by` can see the page, and was paged. Unless the page is direct, any responder may too."""
     if not recipients.can_see_page(by, page):
-        return deny("You do not have access to this page. Nothing was changed.")
+        return deny(NO_ACCESS_MESSAGE)
     if page.notifications.filter(person=by).exists():
         return ALLOWED
+    if page.is_direct:
+        return deny("Only a recipient can acknowledge this page. If it is no longer needed, cancel it on the incident.")
     return may_lead(by, page.incident)
 
 
@@ -98,6 +105,7 @@ def may_acknowledge(by: Person, page: Page) -> PermissionResult:
 def acknowledge(page: Page, *, by: Person) -> Page:
     """Stop the escalation of the page, and of the incident's other pages for the same environment.
 
+    Where either page is manual, the other is acknowledged only if `by` received it.
     Changes nothing if the page is already acknowledged or resolved. Raises `ForbiddenError`.
     """
     page = _lock(page)
@@ -106,12 +114,30 @@ def acknowledge(page: Page, *, by: Person) -> Page:
         return page
     pages = Page.objects.triggered().filter(incident=page.incident, environment=page.environment_id)
     for triggered_page in pages.order_by("triggered_at"):
-        if may_acknowledge(by, triggered_page):
+        are_both_automatic = not page.sender_id and not triggered_page.sender_id
+        is_recipient = triggered_page.notifications.filter(person=by).exists()
+        if (triggered_page == page or are_both_automatic or is_recipient) and may_acknowledge(by, triggered_page):
             _mark_acknowledged(triggered_page, by)
             record_event(
                 events.PAGE_ACKNOWLEDGED, triggered_page, by=by, incident=page.incident, title=triggered_page.title
             )
     page.refresh_from_db()
+    return page
+
+
+@transaction.atomic
+def cancel(page: Page, *, by: Person) -> Page:
+    """Close a manual page, unless it is already acknowledged or closed. Raises `ApplicationError`."""
+    page = _lock(page)
+    if not recipients.can_see_page(by, page):
+        raise ForbiddenError(NO_ACCESS_MESSAGE)
+    may_lead(by, page.incident).raise_if_denied()
+    if page.sender_id is None:
+        raise ApplicationError("An automatic page cannot be cancelled. Acknowledge it instead.", code="automatic_page")
+    if page.state == PageState.TRIGGERED:
+        _mark_resolved(page, "")
+        details = {"target": page.target_name, "title": page.title}
+        record_event(events.PAGE_CANCELLED, page, details, by=by, incident=page.incident)
     return page
 
 
@@ -135,22 +161,28 @@ def resolve_after_recovery(page: Page) -> None:
     _close(page, "", "a rollback ended the failure")
 
 
-def _close(page: Page, stop_reason: str, explanation: str) -> None:
+def _mark_resolved(page: Page, stop_reason: str) -> None:
     page.resolved_at = database_now()
     page.escalates_at = None
     page.stop_reason = stop_reason
     page.save(update_fields=["resolved_at", "escalates_at", "stop_reason"])
+
+
+def _close(page: Page, stop_reason: str, explanation: str) -> None:
+    _mark_resolved(page, stop_reason)
     record_event(events.PAGE_RESOLVED, page, by=SYSTEM, incident=page.incident, title=page.title, because=explanation)
 
 
 def find_stop_reason(page: Page, *, since: datetime) -> StopReason | None:
     """Return why the page is no longer needed. A decision made before `since` was not about this page."""
+    if page.is_direct or (page.sender_id and page.severity not in URGENT_SEVERITIES):
+        return None  # the severity was not the reason for it
     incident = page.incident
     severity_changes = Event.objects.filter(incident=incident, kind=SEVERITY_CHANGED.name, occurred_at__gte=since)
     if not is_urgent(incident) and severity_changes.exists():
         return StopReason.LOWERED
     detection = IncidentDetection.objects.filter(incident=incident, confirmed=False, reviewed_at__gte=since).first()
-    return StopReason.DISMISSED if detection and _is_about(page, detection) else None
+    return StopReason.DISMISSED if detection and not page.sender_id and _is_about(page, detection) else None
 
 
 def _is_about(page: Page, detection: IncidentDetection) -> bool:
@@ -209,7 +241,8 @@ def get_due_pages() -> QuerySet[Page]:
     # Not `Exists`: inside an OR, Postgres may evaluate that by hashing the whole table.
     pages = Page.objects.unresolved().alias(viable_notification=Subquery(viable_notifications.values("pk")[:1]))
 
-    is_undeliverable = Q(acknowledged_at=None, viable_notification__isnull=True) & ~Q(level=PageLevel.ADMINISTRATORS)
+    can_escalate = Q(target_person=None, target_role=None) & ~Q(level=PageLevel.ADMINISTRATORS)
+    is_undeliverable = Q(acknowledged_at=None, viable_notification__isnull=True) & can_escalate
     return pages.filter(Q(escalates_at__lte=Now()) | is_undeliverable | Q(incident__resolved_at__isnull=False))
 
 

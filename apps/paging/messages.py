@@ -22,6 +22,8 @@ def format_body(page: Page) -> str:
     if incident.title not in (page.title, page.headline):
         location += f": {incident.title}"
     lines = [f"{page.severity} {page.environment.service.name}: {page.title}", describe_alert(page), location]
+    if page.sender:
+        lines.insert(1, f"Paged by {page.sender.name}" + (f": {page.message}" if page.message else "."))
     return "\n".join(line for line in lines if line)
 
 

@@ -5,6 +5,8 @@ from django.db.models import Q
 
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
+ON_CALL_LABEL = "On-call responder"
+
 
 class PageState(models.TextChoices):
     """The state of a page, in the portal or at an external pager."""
@@ -41,11 +43,18 @@ class PageQuerySet(models.QuerySet["Page"]):
         """Pages that are neither acknowledged nor resolved."""
         return self.filter(acknowledged_at=None, resolved_at=None)
 
+    def for_on_call(self) -> "PageQuerySet":
+        """Exclude direct pages."""
+        return self.filter(target_person=None, target_role=None)
+
 
 class Page(OrganisationRow):
     """A page for one urgent event. Its notifications record who was paged at each level.
 
     `environment` is where the event happened, which decides who may see the page.
+
+    A manual page has a `sender`. It is direct if it targets a user or a role, and then never escalates. A direct page
+    stays at the primary level, because released versions and API clients accept only the levels that they know.
     """
 
     incident = TenantForeignKey("incidents.Incident", related_name="pages")
@@ -55,6 +64,10 @@ class Page(OrganisationRow):
     severity = models.CharField(max_length=2)
     title = models.TextField()
     headline = models.TextField(default="", db_default="")  # the problem without figures, for a subject
+    sender = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    target_person = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    target_role = TenantForeignKey("accounts.Role", null=True, related_name="+")
+    message = models.TextField(default="", db_default="")
     level = models.CharField(max_length=16, choices=PageLevel)
     escalates_at = models.DateTimeField(null=True)  # null at an external pager and after the last repeat
     repeat_count = models.PositiveSmallIntegerField(default=0, db_default=0)
@@ -76,8 +89,18 @@ class Page(OrganisationRow):
                 condition=Q(escalates_at=None) | Q(acknowledged_at=None, resolved_at=None),
                 name="only_triggered_pages_escalate",
             ),
+            models.CheckConstraint(condition=Q(target_person=None) | Q(target_role=None), name="one_target_per_page"),
         ]
         indexes = [models.Index(fields=["incident"], name="unresolved_pages", condition=Q(resolved_at=None))]
+
+    @property
+    def is_direct(self) -> bool:
+        return bool(self.target_person_id or self.target_role_id)
+
+    @property
+    def target_name(self) -> str:
+        target = self.target_person or self.target_role
+        return target.name if target else ON_CALL_LABEL
 
     @property
     def state(self) -> PageState:

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
+from django.db.models import QuerySet
+
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import Principal, can_see, list_roles_with_permission, may
 from apps.deployments.models import Environment
 from apps.notifications.channel_health import Channel
@@ -14,6 +18,7 @@ from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 
 ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)
+MAX_FALLBACK_RESPONDERS = 3  # a larger team is never paged as a whole
 
 
 def list_pagers(environment: Environment) -> list[Connection]:
@@ -27,15 +32,30 @@ def list_members(level: PageLevel, environment: Environment) -> list[Person]:
     organisation_id = environment.organisation_id
     if level in ON_CALL_LEVELS:
         return [shift.person for shift in list_on_call(organisation_id) if shift.rotation.duty == level]
-    admin_roles = list_roles_with_permission(organisation_id, ADMINISTER, environment)
-    members = Person.objects.filter(organisation_id=organisation_id, active=True)
-    return list(members.filter(roles__slug__in=[role.slug for role in admin_roles]).distinct().order_by("name"))
+    return list(get_people_with_permission(ADMINISTER, environment))
 
 
-def list_reachable(level: PageLevel, environment: Environment) -> list[Person]:
-    """Return the level's members who would be sent a page. A failing channel is still tried."""
-    members = list_members(level, environment)
-    return [person for person in members if has_access(person, environment) and list_channels(person, environment)]
+def get_people_with_permission(permission: str, environment: Environment) -> QuerySet[Person]:
+    roles = list_roles_with_permission(environment.organisation_id, permission, environment)
+    members = Person.objects.filter(organisation_id=environment.organisation_id, active=True)
+    return members.filter(roles__slug__in=[role.slug for role in roles]).distinct().order_by("name")
+
+
+def list_reachable(level: PageLevel, environment: Environment, sender: Person | None = None) -> list[Person]:
+    """Return the level's members who would be sent a page.
+
+    A manual page skips its `sender`. If that leaves no administrator, a small team's other responders stand in.
+    """
+    people = filter_reachable((person for person in list_members(level, environment) if person != sender), environment)
+    if people or sender is None or level != PageLevel.ADMINISTRATORS:
+        return people
+    responders = get_people_with_permission(DECLARE, environment).exclude(pk=sender.pk)
+    return filter_reachable(responders, environment) if len(responders) <= MAX_FALLBACK_RESPONDERS else []
+
+
+def filter_reachable(people: Iterable[Person], environment: Environment) -> list[Person]:
+    """Return those who have access and a channel. A failing channel is still tried."""
+    return [person for person in people if has_access(person, environment) and list_channels(person, environment)]
 
 
 def list_channels(person: Person, environment: Environment) -> list[Channel]:

@@ -1,4 +1,4 @@
-"""URL patterns for acknowledging pages."""
+"""URL patterns for sending and acknowledging pages."""
 
 from django.urls import path
 
@@ -6,6 +6,9 @@ from apps.paging import views
 
 app_name = "paging"
 urlpatterns = [
+    path("incidents/new/paging/", views.paging_option, name="paging_option"),
+    path("incidents/<uuid:pk>/pages/new/", views.send_page, name="send_page"),
+    path("pages/<uuid:pk>/cancellation/", views.cancel_page, name="cancel_page"),
     path("pages/<uuid:pk>/acknowledgement/", views.acknowledge_page, name="acknowledge_page"),
     path("ack/<str:token>", views.page_link, name="page_link"),
     path("ack/<str:token>/keypress", views.page_keypress, name="page_keypress"),

@@ -1,4 +1,4 @@
-"""Views that acknowledge a page: from the incident, from the secret link in a message, and during a voice call."""
+"""Views that send and cancel a page, and acknowledge it from the incident, a secret link or a voice call."""
 
 from __future__ import annotations
 
@@ -11,11 +11,16 @@ from django.contrib.auth.decorators import login_not_required
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.csrf import csrf_exempt
-from django.views.decorators.http import require_http_methods, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.models import Person
 from apps.core.exceptions import NotFoundError
-from apps.paging import lifecycle, recipients, status
+from apps.core.forms import capture_form_errors
+from apps.incidents.permissions import may_declare
+from apps.incidents.views import DeclareForm, get_internal_incident, render_action_form
+from apps.paging import lifecycle, manual_paging, recipients, status
+from apps.paging.declaration import build_paging_option
+from apps.paging.forms import SendPageForm
 from apps.paging.messages import describe_alert
 from apps.paging.models import Page
 from apps.paging.page_links import INVALID_LINK_MESSAGE, get_linked_notification
@@ -36,6 +41,35 @@ class PageLink:
 
     page: Page
     recipient: Person
+
+
+@require_http_methods(["GET", "POST"])
+def send_page(request: Request, pk: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    manual_paging.require_may_page(request.person, incident)
+    form = SendPageForm(request.POST if request.method == "POST" else None, incident=incident, sender=request.person)
+    if form.is_valid():
+        with capture_form_errors(form):
+            page = manual_paging.send_page(incident, by=request.person, **form.cleaned_data)
+            messages.success(request, status.describe_sending(page))
+            return redirect(incident)
+    return render_action_form(request, incident, form, "Send page")
+
+
+@require_GET
+def paging_option(request: Request) -> HttpResponse:
+    """Render the declaration form's paging option for the selected severity and environments."""
+    may_declare(request.person).raise_if_denied()
+    form = DeclareForm(request.GET, person=request.person, environment_id=request.GET.get("environment"))
+    option = build_paging_option(request.person, form, request.GET)
+    return render(request, "paging/_declaration_option.html", {"paging": option})
+
+
+@require_POST
+def cancel_page(request: Request, pk: UUID) -> HttpResponse:
+    page = lifecycle.cancel(get_or_404(Page, request, pk=pk), by=request.person)
+    messages.success(request, status.describe_outcome(page) if page.acknowledged_at else "Page cancelled.")
+    return redirect(page.incident)
 
 
 @require_POST

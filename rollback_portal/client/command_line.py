@@ -66,6 +66,7 @@ class Command(Generic[ResultT]):
 COMMANDS: dict[str, Command[Any]] = {
     "incidents": Command("List open incidents.", incidents.list_incidents, incidents.format_incidents),
     "declare": Command("Declare an incident.", incidents.declare, incidents.format_declaration),
+    "page": Command("Page a user, a role or the on-call responder.", incidents.send_page, incidents.format_page),
     "resolve": Command("Resolve an incident.", incidents.resolve, incidents.format_period),
     "edit": Command("Correct an incident's title, start time or end time.", incidents.edit, incidents.format_period),
     "merge": Command("Merge a duplicate incident into another.", incidents.merge, incidents.format_merge),
@@ -163,6 +164,7 @@ def _build_parser() -> ArgumentParser:
         )
     _add_incident_arguments(parsers["incidents"], parsers["declare"])
     _add_correction_arguments(parsers["declare"], parsers["resolve"], parsers["edit"])
+    _add_page_arguments(parsers["page"])
     _add_merge_arguments(parsers["merge"])
     _add_affect_arguments(parsers["affect"])
     _add_rollback_arguments(parsers["propose"], parsers["approve"], parsers["undo"])
@@ -228,6 +230,14 @@ def _add_correction_arguments(declare: ArgumentParser, resolve: ArgumentParser, 
         parser.add_argument(
             "--ended-at", "--resolved-at", type=parse_time, metavar="TIME", help=f"end time, {time_help}"
         )
+
+
+def _add_page_arguments(page: ArgumentParser) -> None:
+    page.add_argument("incident", nargs="?", metavar="INC-12", help="incident (default: the only open incident)")
+    target = page.add_mutually_exclusive_group()
+    target.add_argument("--user", metavar="EMAIL", help="user to page (default: the on-call responder)")
+    target.add_argument("--role", metavar="SLUG", help="role whose members to page")
+    page.add_argument("--message", help="what you need from them")
 
 
 def _add_merge_arguments(merge: ArgumentParser) -> None:

@@ -1,4 +1,4 @@
-"""The `incidents`, `declare`, `affect`, `resolve`, `edit` and `merge` subcommands."""
+"""The `incidents`, `declare`, `page`, `affect`, `resolve`, `edit` and `merge` subcommands."""
 
 from __future__ import annotations
 
@@ -29,6 +29,14 @@ class MergePreview(TypedDict):
     survivor_effects: list[str]
     duplicate: Incident
     duplicate_effects: list[str]
+
+
+class PageRecipient(TypedDict):
+    name: str
+
+
+class SentPage(TypedDict):
+    recipients: list[PageRecipient]
 
 
 def list_incidents(portal: PortalClient, args: Namespace) -> list[Incident]:
@@ -99,6 +107,19 @@ def format_declaration(incident: Incident) -> str:
     propose_command = format_command(f"portal propose {reference}")
     watch_command = format_command(f"portal watch {reference}")
     return f"{headline}\n{incident['html_url']}\nNext: {propose_command}, or {watch_command}."
+
+
+def send_page(portal: PortalClient, args: Namespace) -> SentPage:
+    incident = _get_for_write(portal, args.incident)
+    body = {"user": args.user, "role": args.role, "message": args.message}
+    # An empty --user or --role must be rejected, because omitting it would page the on-call responder.
+    page: SentPage = portal.post(f"/incidents/{incident['id']}/pages", body, keep_empty=("user", "role"))
+    return page
+
+
+def format_page(page: SentPage) -> str:
+    names = ", ".join(recipient["name"] for recipient in page["recipients"])
+    return f"Paging {sanitise(names)}. The incident shows whether they answer."
 
 
 def resolve(portal: PortalClient, args: Namespace) -> Incident:

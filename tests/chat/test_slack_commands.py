@@ -14,7 +14,8 @@ from apps.accounts.lifecycle import reactivate_person
 from apps.accounts.models import Organisation
 from apps.accounts.permissions import SCIM
 from apps.approvals.models import ApprovalRequest
-from apps.chat import commands, incident_forms, interactions
+from apps.chat import incident_forms
+from apps.communications.chat import commands, interactions
 from apps.incidents.models import Incident, Note
 from apps.notifications.models import ChatAccount
 from apps.providers.connections import listeners
@@ -125,7 +126,7 @@ def test_stakeholder_sees_no_internal_details_and_cannot_act(slack, incident, ia
     post_update(incident, by=ian, audience="internal", text="The signing key leaked.")
     response = slack.run(f"status {incident.reference}")
     assert "signing key" in response["text"]
-    assert list_button_actions(response) == ["command:update", "command:propose"]
+    assert list_button_actions(response) == ["command:update", "command:propose", "command:page"]
     submissions = []
     for text in ("declare Forged", "update Forged"):
         slack.run(text)

@@ -211,6 +211,8 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "get_groups": "communications:routes",
     "put_groups": "communications:save_chat_groups",
     "list_pages": "communications:delivery_log",
+    "create_page": "paging:send_page",
+    "cancel_page": "paging:cancel_page",
     "acknowledge_page": "paging:acknowledge_page",
     "list_linked_incidents": "communications:delivery_log",
     "set_linked_incident": "communications:link_external_incident",

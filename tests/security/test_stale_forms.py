@@ -32,6 +32,7 @@ FORMS_WITH_DEFAULTS = {
     "freezes:list",
     "getting_started:discover_resources",
     "incidents:new",
+    "paging:send_page",
     "people:create_override",
     "people:create_token",
     "people:service_tokens",

@@ -434,7 +434,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         link_url=incident.get_absolute_url(),
         state="delivered",
     )
-    page = build_page(incident, PageCause("test", "P1", "Down", incident.environment))
+    page = build_page(incident, PageCause("test", "P1", "Down", incident.environment, sender=incident.declared_by))
     page.save()
     component = Component.objects.create(
         organisation=tenant.organisation, environment=tenant.environment, name="The portal"

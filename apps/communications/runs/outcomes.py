@@ -79,7 +79,7 @@ def announce_incident_outcome(event: Event) -> None:
     is_current = incident.resolved_at if event.kind == RESOLVED.name else is_dismissed and not incident.resolved_at
     if not is_current or incident.merged_into_id:
         return
-    open_pages = incident.pages.none() if incident.resolved_at else incident.pages.filter(resolved_at=None)
+    open_pages = incident.pages.none() if incident.resolved_at else incident.pages.filter(resolved_at=None, sender=None)
     if any(find_stop_reason(page, since=page.routed_at) is None for page in open_pages):  # not all of it was false
         return
     notifications = _get_problem_notifications(incident, [])

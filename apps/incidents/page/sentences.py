@@ -26,6 +26,8 @@ SENTENCES = {
     "notice.delivered": Sentence("Sent to {channel}", "{message}"),
     "notice.given_up": Sentence("Could not notify {channel}. {why}", "{message}"),
     "notice.sent_blindly": Sentence("Resending to {channel}, which may receive a duplicate", "{message}"),
+    "page.sent": Sentence("paged {names}", "{message}"),
+    "page.cancelled": Sentence("cancelled the page to {target}"),
     "page.routed": Sentence("Paging {names} ({level}) about “{title}”"),
     "page.acknowledged": Sentence("acknowledged the page “{title}”"),
     "page.unanswered": Sentence("No one on call acknowledged “{title}”"),

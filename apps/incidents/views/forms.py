@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
 from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
-from apps.core.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
+from apps.core.pickers.form_fields import MAX_SELECTIONS, MultiplePickerField, PickerField, bind_pickers
 from apps.deployments.models import Environment, ServiceComponent
 from apps.incidents.impact import scope
 from apps.incidents.impact.affected import list_component_marks
@@ -93,6 +93,15 @@ class DeclareForm(forms.Form):
         components_field = self.fields["parts"]
         assert isinstance(components_field, forms.ModelMultipleChoiceField)
         components_field.queryset = ServiceComponent.objects.filter(service=service_id, retired=False)
+
+    def list_selected_environments(self) -> list[Environment]:
+        """Return the primary environment and then the others, even if the form is incomplete. Empty without a primary."""
+        field = self.fields["environment"]
+        assert isinstance(field, PickerField)
+        if field.initial is None:
+            return []
+        values = (self["additional_environments"].value() or [])[:MAX_SELECTIONS]
+        return [field.initial, *filter(None, map(field.picker.resolve_instance, values))]
 
     @property
     def required_fields(self) -> list[forms.BoundField]:

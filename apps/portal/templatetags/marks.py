@@ -76,6 +76,12 @@ MARKS: dict[str, dict[str, Mark]] = {
         "cannot": Mark("skipped", "neutral", "Not eligible"),
         "withdrawn": Mark("cancel", "plain", "Withdrawn"),
     },
+    "page": {
+        "waiting": WAITING,
+        "undelivered": Mark("failed", "danger", "Not delivered"),
+        "acknowledged": Mark("done", "success", "Acknowledged"),
+        "closed": Mark("cancel", "plain", "Closed"),
+    },
     "finding": {
         "stop": Mark("failed", "danger", "Must fix"),
         "warn": WARNING,

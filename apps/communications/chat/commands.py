@@ -13,6 +13,7 @@ from apps.chat import accounts, incident_forms, proposal_form, role_mentions, st
 from apps.chat.command_context import CommandContext, build_command_button, build_link_button
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.notifications.people import get_active_accounts
+from apps.paging import chat_form
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
 from rollback_portal.sdk.capabilities.chat_forms import MAX_INPUT_LENGTH, Dialog, Form
@@ -40,6 +41,7 @@ def _describe_link(context: CommandContext) -> Message:
 SUBCOMMANDS = {
     "declare": Subcommand("[title]", "Declare an incident", incident_forms.build_declare_form),
     "status": Subcommand("[INC-7]", "Show one incident or all active incidents", status.build_status),
+    "page": Subcommand("[INC-7] [message]", "Page someone", chat_form.build_page_form),
     "update": Subcommand("[INC-7] [message]", "Post a status update", incident_forms.build_update_form),
     "propose": Subcommand("[INC-7] [version]", "Propose a rollback", proposal_form.build_first_form),
     "resolve": Subcommand("[INC-7] [note]", "Resolve an incident", incident_forms.build_resolve_form),

@@ -15,11 +15,13 @@ from uuid import uuid4
 from django.db import DatabaseError
 
 from apps.accounts.events import ACTION_DENIED
-from apps.chat import accounts, commands, submissions, votes
+from apps.chat import accounts, incident_forms, proposal_form, submissions, votes
 from apps.chat.command_context import RUN_COMMAND
+from apps.communications.chat import commands
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import MAX_KEY_LENGTH, enqueue
+from apps.paging import chat_form
 from apps.providers.connections import CredentialsWithheldError, DeferredReply, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
@@ -30,6 +32,15 @@ from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
 OPEN_DIALOG_TIMEOUT_SECONDS = 2.0  # leaves time to respond within the chat's three-second deadline
 MAX_FORM_NAME_LENGTH = 40  # in the audit log
+SUBMIT_FUNCTIONS: dict[str, submissions.SubmitFunction] = {
+    incident_forms.DECLARE_FORM: incident_forms.submit_declaration,
+    incident_forms.UPDATE_FORM: incident_forms.submit_update,
+    incident_forms.NOTE_FORM: incident_forms.submit_note,
+    incident_forms.RESOLVE_FORM: incident_forms.submit_resolution,
+    proposal_form.INCIDENT_FORM: proposal_form.submit_incident,
+    proposal_form.PROPOSAL_FORM: proposal_form.submit_proposal,
+    chat_form.PAGE_FORM: chat_form.submit_page,
+}
 
 
 def handle_webhook(
@@ -111,7 +122,7 @@ def _handle_submission(
         link_button = commands.build_account_link_button(connection, interaction)
         return provider.render_next_dialog(Message(commands.NOT_LINKED_MESSAGE, buttons=(link_button,)), keep_form=True)
     try:
-        next_dialog = submissions.submit(connection, interaction, by=person)
+        next_dialog = submissions.submit(connection, interaction, SUBMIT_FUNCTIONS, by=person)
         return provider.render_next_dialog(next_dialog)
     except ApplicationError as error:
         if isinstance(error, ForbiddenError):

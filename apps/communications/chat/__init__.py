@@ -1,0 +1,1 @@
+"""Routes chat commands and forms to the apps that implement them."""
