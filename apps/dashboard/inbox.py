@@ -232,7 +232,8 @@ def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Pag
     own_notifications = Notification.objects.filter(page=OuterRef("pk"), person=person)
     pages = (
         overview.triggered_pages.annotate(is_recipient=Exists(own_notifications))
-        .filter(Q(is_recipient=True) | Q(incident__in=responder_incidents))
+        .filter(Q(is_recipient=True) | Q(incident__in=responder_incidents, target_person=None, target_role=None))
+        .exclude(sender=person)
         .order_by("incident_id", "-is_recipient", "severity", "triggered_at")
         .distinct("incident_id")
         .prefetch_related(Prefetch("notifications", Notification.objects.select_related("person", "connection")))

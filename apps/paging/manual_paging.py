@@ -101,7 +101,8 @@ def send_page(incident: Incident, *, by: Person, target: PageTarget = None, mess
     if duplicate := duplicates.first():
         return duplicate
 
-    record_event(events.PAGE_SENT, page, by=by, incident=incident, names=routing.names, message=message or page.title)
+    names = routing.names if target else "the on-call responder"  # escalation records each level's names
+    record_event(events.PAGE_SENT, page, by=by, incident=incident, names=names, message=message or page.title)
     if page.is_direct:
         page.level = routing.level
         page.save()

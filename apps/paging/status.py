@@ -138,8 +138,8 @@ def describe_outcome(page: Page) -> str:
     if page.resolved_at:
         explanation = f" because {page.get_stop_reason_display()}" if page.stop_reason else ""
         return f"This page is closed{explanation}. There is nothing to acknowledge."
+    if page.acknowledged_by and page.is_direct:
+        return f"Acknowledged by {page.acknowledged_by.name}."
     if page.acknowledged_by:
-        return f"Acknowledged by {page.acknowledged_by.name}." + (
-            "" if page.is_direct else " The page will not escalate."
-        )
+        return f"Acknowledged by {page.acknowledged_by.name}. The page will not escalate."
     return "Acknowledged at the external pager." if page.acknowledged_at else ""

@@ -9,6 +9,7 @@ from typing import Any
 from apps.incidents.models import Incident
 from rollback_portal.client.command_line import EXIT_OK, EXIT_REJECTED, EXIT_USAGE
 from rollback_portal.client.terminal import parse_time
+from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
 from tests.detection.factories import create_firing_alert
 from tests.incidents.factories import IncidentFactory
@@ -25,6 +26,14 @@ def test_declare_and_correct_a_past_incident(ian: Any, run_cli: RunCli) -> None:
     stdout = run_cli(ian, "edit", "INC-1", "--ended-at", "20 Aug 2024 2:30pm AEST", "--json")[1]
     assert json.loads(stdout)["resolved_at"].startswith("2024-08-20T04:30:00")
     assert run_cli(ian, "edit", "INC-1", "--ended-at", "soon")[0] == EXIT_REJECTED
+
+
+def test_page_a_user(environment: Any, ian: Any, run_cli: RunCli) -> None:
+    incident = IncidentFactory(environment=environment)
+    colleague = PersonFactory(organisation=ian.organisation, roles=["technical-lead"])
+    assert run_cli(ian, "page", "--user", "")[0] == EXIT_REJECTED
+    assert colleague.name in run_cli(ian, "page", "--user", colleague.email, "--message", "Please join")[1]
+    assert incident.pages.get().target_person == colleague
 
 
 def test_time_of_day_is_never_in_the_future() -> None:

@@ -68,6 +68,19 @@ def test_acknowledgement_leaves_pages_to_other_people_open(team):
     assert set(Page.objects.triggered()) == {to_on_call, to_manager}
 
 
+def test_acknowledge_is_offered_only_to_those_who_can_answer(team, incident, browser_for):
+    pages = [send_page(incident, by=team.primary, target=team.manager), send_page(incident, by=team.primary)]
+    direct_url, on_call_url = (reverse("paging:acknowledge_page", args=[page.pk]) for page in pages)
+    for url in ("/", incident.get_absolute_url()):
+        sender, recipient, other = (
+            browser_for(person).get(url).content.decode() for person in (team.primary, team.manager, team.admin)
+        )
+        assert direct_url in recipient
+        assert direct_url not in sender + other
+        assert on_call_url in other
+        assert on_call_url not in sender
+
+
 def test_role_page_reaches_the_other_members_once(team, api, path):
     first, second = (api.post(path, {"role": "incident-commander"}).json() for _ in range(2))
     run_workers()

@@ -95,7 +95,7 @@ class DeclareForm(forms.Form):
         components_field.queryset = ServiceComponent.objects.filter(service=service_id, retired=False)
 
     def list_selected_environments(self) -> list[Environment]:
-        """Return the primary environment and then the others, even if the form is incomplete. Empty without a primary."""
+        """Return the primary environment and then the others, without validation. Empty without a primary."""
         field = self.fields["environment"]
         assert isinstance(field, PickerField)
         if field.initial is None:
