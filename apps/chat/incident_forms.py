@@ -29,7 +29,7 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.timeline import add_note
 from apps.notifications.people import get_active_accounts
 from apps.status_pages.permissions import may_post_update
-from apps.status_pages.updates import AUDIENCE_LABELS, describe_required_approvers, post_update
+from apps.status_pages.updates import AUDIENCE_LABELS, NOT_SCHEDULED, describe_required_approvers, post_update
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message, SharedMessage
 from rollback_portal.sdk.capabilities.chat_forms import (
@@ -48,7 +48,7 @@ NOTE_FORM = "note"
 RESOLVE_FORM = "resolve"
 MAX_SOURCE_LENGTH = 200
 MAX_EXAMPLES = 5
-NOT_SCHEDULED = "none"
+NO_DEADLINE_OPTION = "none"
 AUDIENCE_OPTIONS = (
     (Visibility.STAKEHOLDER.value, "Stakeholders"),
     (Visibility.PUBLIC.value, "Public (status page)"),
@@ -56,7 +56,7 @@ AUDIENCE_OPTIONS = (
 )
 NEXT_UPDATE_OPTIONS = (
     *((str(minutes), f"In {minutes} minutes") for minutes in (5, 15, 30, 60)),
-    (NOT_SCHEDULED, "Not scheduled"),
+    (NO_DEADLINE_OPTION, "Not scheduled"),
 )
 
 
@@ -103,7 +103,7 @@ def build_update_form(context: CommandContext) -> Form:
     incident, text = context.find_incident()
     if incident:
         _require_may_post(context.person, incident)
-    default_minutes = NOT_SCHEDULED if incident and incident.resolved_at else "15"
+    default_minutes = NO_DEADLINE_OPTION if incident and incident.resolved_at else "15"
     fields = (
         context.build_incident_field(incident, COMMUNICATE, active_only=False),
         FormField(
@@ -269,10 +269,12 @@ def _describe_required_approvals(incident: Incident, author: Person) -> str:
 
 
 def _parse_next_update(values: Mapping[str, str]) -> int | None:
-    minutes = values.get("next_update_minutes") or NOT_SCHEDULED
+    minutes = values.get("next_update_minutes")
+    if not minutes:
+        return None
     if minutes not in dict(NEXT_UPDATE_OPTIONS):
         raise InvalidInputError("Select when the next update is due.", field="next_update_minutes")
-    return None if minutes == NOT_SCHEDULED else int(minutes)
+    return NOT_SCHEDULED if minutes == NO_DEADLINE_OPTION else int(minutes)
 
 
 def _parse_posted_at(text: str) -> datetime | None:

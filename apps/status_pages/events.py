@@ -37,6 +37,7 @@ ROUTE_CREATED = register_event_kind(
     "route.made", "{actor} created notification rule {name}, which sends updates for {whom} via {connection}"
 )
 ROUTE_RETIRED = register_event_kind("route.retired", "{actor} deleted notification rule {name}")
+# Recorded only by earlier versions.
 UPDATE_DEADLINE_SET = register_event_kind(
     "update.promised", "Message “{name}” set the next update deadline to {promised}"
 )
@@ -50,10 +51,3 @@ class UpdateDetails(EventDetails):
     """The details of `UPDATE_POSTED` and `UPDATE_CORRECTED`."""
 
     text: str
-
-
-@dataclass(frozen=True)
-class UpdateDeadlineDetails(EventDetails):
-    """The details of `UPDATE_DEADLINE_SET`."""
-
-    due_at: str  # ISO 8601

@@ -7,7 +7,7 @@ from apps.providers.connections import hook_received
 from apps.status_pages import removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions
-from apps.status_pages.updates import approval, auto_rollback_updates, playbook_messages, posting, resolution, schedule
+from apps.status_pages.updates import approval, auto_rollback_updates, deadline, posting, resolution, schedule
 
 register_decision_handlers(approval.UPDATE_REQUEST_KIND, granted=approval.publish_approved, facts=approval.list_facts)
 register_decision_handlers(
@@ -15,7 +15,6 @@ register_decision_handlers(
     granted=maintenance_approval.publish_approved,
     facts=maintenance_approval.list_facts,
 )
-register_merge_handler(posting.transfer_update_deadline)
+register_merge_handler(deadline.transfer_update_deadline)
 register_follow_up_source(posting.iter_commitments)
-register_follow_up_source(playbook_messages.iter_commitments)
 hook_received.connect(mailing.handle_webhook)

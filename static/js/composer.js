@@ -1,70 +1,80 @@
-// <form data-composer>: keeps the draft in sessionStorage until it is saved, and follows links to #note and #update without a reload.
-{
+// <form data-composer>: stores the draft in sessionStorage, refreshes the preview, and opens on #note and #update.
+if (document.querySelector("[data-composer]")) {
+  const FIELDS = ["text", "subject", "phase", "channel", "next_update_minutes", "announces_data_loss", "template_text"];
   const getForm = () => document.querySelector("[data-composer]"); // replaced whenever the server redisplays it
-  const storageKey = `composer:${getForm()?.dataset.composer}`;
-  const hasTypedText = (form) => !["", form.dataset.defaultText].includes(form.elements.text.value.trim());
-
-  function saveDraft(form) {
-    const { text, audience, subject } = form.elements;
-    const draft = { text: text.value, audience: audience.value, subject: subject.value };
-    if (hasTypedText(form)) portal.withStorage(() => sessionStorage.setItem(storageKey, JSON.stringify(draft)));
-    else portal.withStorage(() => sessionStorage.removeItem(storageKey));
-  }
-
-  function applyAudience(form) {
-    const isNote = form.elements.audience.value === "note";
-    form.elements.files.disabled = !isNote;
-    // The box for the selected audience is hidden, so it must not stay checked for a later, narrower choice.
-    for (const box of form.elements.other_audiences) box.checked &&= box.value !== form.elements.audience.value;
-    if (hasTypedText(form)) return;
-    form.elements.text.value = isNote ? "" : form.dataset.defaultText;
-    form.elements.subject.value = ""; // the subject of a discarded template may be meant for a narrower audience
-    form.elements.announces_data_loss.value = "";
-  }
-
-  // A link never widens the audience of typed text; only the user's own choice in the form does.
-  function open(form, url) {
-    const { audience, text } = form.elements;
-    const updateAudience = url.searchParams.get("audience") ?? (audience.value === "note" ? "stakeholder" : audience.value);
-    if (!hasTypedText(form)) audience.value = url.hash === "#note" ? "note" : updateAudience;
-    applyAudience(form);
-    form.scrollIntoView({ block: "center" });
-    text.focus({ preventScroll: true });
-  }
-
+  const find = (selector) => getForm().querySelector(selector), field = (name) => getForm().elements[name];
+  const storageKey = `composer:${getForm().dataset.composer}`;
+  const hasTypedText = () => !["", getForm().dataset.defaultText].includes(field("text").value.trim());
+  const getAudiences = () => new FormData(getForm()).getAll("audience");
+  const setAudiences = (values) => field("audience").forEach((box) => (box.checked = values.includes(box.value)));
   const isComposerUrl = (url) => url.pathname === location.pathname && ["#note", "#update"].includes(url.hash);
+  const refreshPreview = () => find("#composer-preview")?.dispatchEvent(new Event("portal:refresh"));
+  let previewTimer, syncedForm;
 
-  if (getForm()) {
-    document.addEventListener("click", (event) => {
-      const link = event.target.closest?.("a[href]");
-      if (!link || event.ctrlKey || event.metaKey || !isComposerUrl(link) || !getForm()) return;
-      event.preventDefault();
-      open(getForm(), new URL(link.href));
-    });
-    document.addEventListener("input", ({ target }) => {
-      if (!target.form?.matches("[data-composer]")) return;
-      if (target.name === "audience") applyAudience(target.form);
-      saveDraft(target.form);
-    });
-    document.addEventListener("htmx:after:swap", () => getForm() && saveDraft(getForm()));
-    document.addEventListener("portal:composer-saved", () => {
-      getForm().elements.text.value = "";
-      saveDraft(getForm());
-    });
-    // Errors from outside the view, such as a timeout, are shown at the top of the page.
-    document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
-      const hasFailed = !ctx.response || ctx.response.status >= 400;
-      if (hasFailed && ctx.sourceElement === getForm()) document.querySelector(".messages").scrollIntoView({ block: "nearest" });
-    });
-
-    const form = getForm(), draft = portal.withStorage(() => JSON.parse(sessionStorage.getItem(storageKey)));
-    if (draft && !hasTypedText(form)) {
-      form.elements.text.value = draft.text;
-      form.elements.audience.value = draft.audience;
-      form.elements.subject.value = draft.subject ?? "";
-      form.querySelector("[data-subject]").hidden = !draft.subject;
+  function sync() {
+    syncedForm = getForm();
+    find("[value=stakeholder]").checked ||= find("[value=public]").checked; // they receive public updates too
+    if (!hasTypedText() && field("template_text").value) { // the template was deleted
+      for (const name of ["subject", "channel", "announces_data_loss", "template_text"]) field(name).value = "";
     }
-    applyAudience(form);
-    if (isComposerUrl(new URL(location))) open(form, new URL(location));
+    const audience = getAudiences(), values = Object.fromEntries(FIELDS.map((name) => [name, field(name).value]));
+    const draft = hasTypedText() ? { ...values, audience } : null;
+    portal.withStorage(() => sessionStorage.setItem(storageKey, JSON.stringify(draft)));
+    field("files").disabled = audience.length > 0;
+    clearTimeout(previewTimer);
+    if (audience.length) previewTimer = setTimeout(refreshPreview, 300);
   }
+  function suggestText() {
+    if (!hasTypedText()) field("text").value = getAudiences().length ? getForm().dataset.defaultText : "";
+  }
+  function open({ hash, searchParams }, template) {
+    const audiences = searchParams.has("audience") ? searchParams.getAll("audience") : ["stakeholder"];
+    if (!hasTypedText()) setAudiences(hash === "#note" ? [] : audiences); // a link never widens typed text's audience
+    suggestText();
+    sync();
+    field("text").focus({ preventScroll: true });
+    field("text").scrollIntoView({ block: "center" });
+    if (template) Object.assign(find("[data-insert-template]"), { value: template }).click();
+  }
+  function discard() {
+    field("text").value = "";
+    sync();
+  }
+
+  document.addEventListener("click", (event) => {
+    if (event.target === field("text")) getForm().dataset.open = "";
+    const link = event.ctrlKey || event.metaKey ? null : event.target.closest?.("a[href]");
+    if (link?.matches("[data-composer] [data-discard]")) discard();
+    if (!link || !isComposerUrl(link)) return;
+    event.preventDefault();
+    open(new URL(link.href), new URLSearchParams(link.search).get("template"));
+  });
+  document.addEventListener("input", ({ target }) => {
+    if (target.form !== getForm()) return;
+    getForm().dataset.open = "";
+    if (target === find("[value=stakeholder]")) find("[value=public]").checked &&= target.checked;
+    if (target.name === "audience") suggestText();
+    sync();
+  });
+  document.addEventListener("portal:composer-saved", discard);
+  document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
+    if (getForm() !== syncedForm) sync();
+    const count = find("[data-recipient-count]")?.textContent ?? "", counter = find("#composer-recipients");
+    if (counter.textContent !== count) counter.textContent = count;
+    // Errors from outside the view, such as a timeout, are shown at the top of the page.
+    const hasFailed = ctx.sourceElement === getForm() && !(ctx.response?.status < 400);
+    if (hasFailed) document.querySelector(".messages").scrollIntoView({ block: "nearest" });
+  });
+
+  const url = new URL(location), template = url.searchParams.get("template");
+  const draft = portal.withStorage(() => JSON.parse(sessionStorage.getItem(storageKey)));
+  if (draft && (template || !hasTypedText())) {
+    for (const name of FIELDS) field(name).value = draft[name] ?? "";
+    const interval = field("next_update_minutes"), minutes = draft.next_update_minutes;
+    if (interval.selectedIndex < 0 && minutes) interval.add(new Option(`In ${minutes} minutes`, minutes, true, true));
+    setAudiences(draft.audience);
+    find("[data-options]").open = Boolean(draft.subject || draft.phase || draft.channel);
+  }
+  if (template) history.replaceState(null, "", url.pathname + url.hash); // a reload must not insert it again
+  addEventListener("load", () => (isComposerUrl(url) ? open(url, draft && template) : sync()));
 }

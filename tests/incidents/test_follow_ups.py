@@ -36,7 +36,7 @@ def test_next_public_update_fulfils_announced_update(incident, ian):
     assert [follow_up.owner for follow_up in list_open_follow_ups(reload_incident(incident))] == [ian.name]
     post_update(incident, by=ian, audience="internal", text="Internal only")
     assert list_open_follow_ups(reload_incident(incident))
-    post_update(incident, by=ian, audience="public", text="We know more.")
+    post_update(incident, by=ian, audience="public", text="We know more.", next_update_minutes=0)
     follow_ups = list_follow_ups(reload_incident(incident))
     assert [follow_up.evidence for follow_up in follow_ups] == ["We know more."]
     assert not follow_ups[0].is_late

@@ -62,7 +62,7 @@ def test_closing_does_not_name_hidden_follow_ups(incident, ian):
     assert details["left_open_count"] == 2
 
 
-@pytest.mark.parametrize("survivor_minutes", [None, 5, 60])
+@pytest.mark.parametrize("survivor_minutes", [0, 5, 60])
 def test_earlier_update_deadline_applies(survivor_minutes, incident, ian):
     duplicate = IncidentFactory(environment=incident.environment)
     own = post_update(incident, by=ian, audience="stakeholder", text="Down", next_update_minutes=survivor_minutes)

@@ -45,6 +45,32 @@ def test_team_does_not_wait_for_approval_and_no_one_is_notified_twice(
     assert [route.notifications.exclude(update=None).count() for route in routes] == [1, 1, 1]
 
 
+@pytest.mark.parametrize(
+    ("audiences", "count"), [(["internal"], 0), (["stakeholder"], 2), (["public"], 3), (EVERYONE, 3)]
+)
+def test_preview_counts_the_addresses_that_are_notified(
+    organisation, incident, ian, amy, stella, mail, browser_for, audiences, count
+):
+    create_subscriptions(organisation, "visitor@a.example")
+    subscriptions.follow_incident(incident, by=stella)
+    for timing, emails in {"at_once": [stella.email, "agency@a.example"], "by_hand": ["board@a.example"]}.items():
+        create_route(
+            organisation, by=amy, connection=mail, name=timing, audience="stakeholder", recipients=emails, timing=timing
+        )
+    browser, url = browser_for(ian), reverse("status_pages:compose", args=[incident.pk])
+    fields = {"audience": audiences, "text": "Links <b>fail</b>."}
+    preview = browser.post(url, {**fields, "show": "preview"}, headers={"HX-Request": "true"}).text
+    assert f">{count or 'No'} recipients<" in preview
+    assert ("data-no-recipients" in preview) == (count == 0)
+    assert "Links &lt;b&gt;fail" in preview
+    assert not Update.objects.exists()
+
+    browser.post(url, fields)
+    consume_events()
+    notifications = incident.notifications.exclude(update=None)
+    assert len({email for notification in notifications for email in notification.recipients}) == count
+
+
 def test_composer_posts_to_the_selected_audiences(incident, ian, browser_for):
     fields = {"audience": "internal", "other_audiences": ["stakeholder"], "text": "One"}
     browser_for(ian).post(reverse("status_pages:compose", args=[incident.pk]), fields)

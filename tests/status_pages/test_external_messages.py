@@ -140,17 +140,29 @@ def test_approver_sees_exact_text(incident, ian, cleo, rule, browser_for) -> Non
     assert "We are rolling back the last release." in text
 
 
-def test_update_form_shows_required_approvers(incident, ian, rule, browser_for) -> None:
-    text = compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
-    assert "Updates for stakeholders: Client Success Lead must approve." in text
-    assert "Updates for the public: Client Success Lead must approve." in text
+def test_composer_shows_required_approvers(incident, ian, rule, browser_for) -> None:
+    def preview(audience):
+        fields = {"audience": audience, "show": "preview"}
+        return compact_html(browser_for(ian).post(f"/incidents/{incident.pk}/composer/", fields))
+
+    assert "Updates for stakeholders: Client Success Lead must approve." in preview("stakeholder")
+    assert "Updates for the public: Client Success Lead must approve." in preview("public")
     submit_update(incident, ian)
-    assert "1 update pending approval" in compact_html(browser_for(ian).get(f"/incidents/{incident.pk}/updates/"))
+    assert "1 update pending approval" in preview("public")
     Rule.objects.update(active=False)
     approve_configuration()
-    assert "Updates are published immediately" in compact_html(
-        browser_for(ian).get(f"/incidents/{incident.pk}/updates/")
-    )
+    assert "data-approval-notice" not in preview("public")
+
+
+def test_deadline_moves_only_once_the_update_is_approved(incident, ian, cleo, rule) -> None:
+    incident.refresh_from_db()
+    deadline = incident.next_update_at
+    approval_request = submit_update(incident, ian)
+    incident.refresh_from_db()
+    assert incident.next_update_at == deadline
+    cast_vote(approval_request, cleo)
+    incident.refresh_from_db()
+    assert incident.next_update_at == Update.objects.get().next_update_at != deadline
 
 
 def test_api_returns_202_for_pending_update(api_client_for, ian, cleo, incident, rule) -> None:

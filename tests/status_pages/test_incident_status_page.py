@@ -133,10 +133,10 @@ def test_other_organisation_gets_404(browser_for, mallory, incident):
         assert browser_for(mallory).get(reverse(f"status_pages:{name}", args=[incident.pk])).status_code == 404
 
 
-def test_update_form_offers_templates_and_posts_update(browser_for, ian, stella, incident):
+def test_former_update_url_opens_composer_and_posts_update(browser_for, ian, stella, incident):
     path = reverse("status_pages:create_update", args=[incident.pk])
     browser = browser_for(ian)
-    assert "Templates" in browser.get(path).content.decode()
+    assert browser.get(path, {"audience": "public"}).url == f"{incident.get_absolute_url()}?audience=public#update"
     response = browser.post(
         path, {"audience": "stakeholder", "text": "Links fail.\r\nMore soon.", "next_update_minutes": "15"}
     )

@@ -1,8 +1,6 @@
-"""Playbook communications outlast the run: next update time, status page entry and templates."""
+"""Playbook communications outlast the run: status page entry and templates."""
 
 from __future__ import annotations
-
-from datetime import timedelta
 
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
@@ -29,17 +27,17 @@ messages:
 """
 
 
-def test_next_update_status_entry_and_templates_outlast_run(scenario):
+def test_status_entry_and_templates_outlast_run_and_chat_step_leaves_deadline(scenario):
     status = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider="statuspage")
     EnvironmentConnection.objects.create(
         organisation=scenario.organisation, environment=scenario.environment, role="status", connection=status
     )
+    update = post_update(scenario.incident, by=scenario.rae, audience="stakeholder", text="One", next_update_minutes=60)
     run = scenario.run(scenario.approve(scenario.propose(MESSAGING_PLAYBOOK)))
     assert run.state == "succeeded"
     deliver_messages()
     scenario.incident.refresh_from_db()
-    # The step's message announces the next update in 15 minutes.
-    assert scenario.incident.next_update_at == run.steps.get(name="Tell the team").finished_at + timedelta(minutes=15)
+    assert scenario.incident.next_update_at == update.next_update_at
     (update_title,) = [item.title for item in list_open_follow_ups(scenario.incident) if "update" in item.title]
     assert update_title == "Post the next update"
 

@@ -24,6 +24,7 @@ from apps.status_pages.updates.milestones import list_runs
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
+from tests.editor_pages import read_post_forms
 from tests.incidents.factories import IncidentFactory
 from tests.metrics.history_builder import HistoryBuilder
 from tests.rollbacks.conftest import scenario
@@ -79,9 +80,9 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     assert incident.updates.get(phase="resolved").author is None
     post_update(incident, by=scenario.rae, audience="stakeholder", text="All is well.")
     update_url = reverse("status_pages:create_update", args=[incident.pk])
-    page = browser.get(update_url, {"template": TEMPLATE_NAME})
+    page = browser.get(update_url, {"template": TEMPLATE_NAME}, follow=True)
     assert 'type="hidden" name="announces_data_loss" value="True"' in page.text
-    draft = page.context["form"].initial
+    [draft] = [form.data for form in read_post_forms(page.text) if "announces_data_loss" in form.data]
     browser.post(update_url, {**draft, "audience": "internal"})
     assert draft_data_loss_update(incident)
 
@@ -129,3 +130,23 @@ def test_raising_the_severity_keeps_a_time_that_a_person_chose(incident, ian):
     consume_events()
     incident.refresh_from_db()
     assert incident.next_update_at == update.next_update_at
+
+
+def test_draft_states_only_the_accepted_losses_that_were_incurred(scenario):
+    playbook = """
+version: 1
+slug: links
+name: Links
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - name: Roll back
+    use: hosting.rollback
+    with: {deployment: "{target.reference}"}
+    data_loss: [{name: links, text: Share links must be resent.}]
+  - {name: Review the result, manual: Review it.}
+  - {name: Clear the carts, manual: Clear them., data_loss: [{name: carts, text: Carts are emptied.}]}
+"""
+    run = scenario.approve(scenario.propose(playbook))
+    assert scenario.run(run).state == "needs_operator"
+    draft = render_template(scenario.incident, TEMPLATE_NAME)
+    assert (draft.subject, draft.text) == ("", "Share links must be resent.")

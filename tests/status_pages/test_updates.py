@@ -31,9 +31,16 @@ def test_only_external_update_clears_next_update_deadline(incident, ian):
     post_update(incident, by=ian, audience="internal", text="Two")
     incident.refresh_from_db()
     assert incident.next_update_at
-    post_update(incident, by=ian, audience="public", text="Three")
+    post_update(incident, by=ian, audience="public", text="Three", next_update_minutes=0)
     incident.refresh_from_db()
     assert incident.next_update_at is None
+
+
+@pytest.mark.parametrize("fields", [{}, {"next_update_minutes": None}])
+def test_update_without_interval_uses_the_severity_default(incident, ian, api_client_for, fields):
+    api_client_for(ian).post(f"/incidents/{incident.pk}/updates", {"audience": "public", "text": "One", **fields})
+    incident.refresh_from_db()
+    assert round((incident.next_update_at - incident.updates.get().created_at) / timedelta(minutes=1)) == 30
 
 
 def test_internal_update_does_not_move_customer_deadline(incident, ian):
@@ -67,7 +74,7 @@ def test_overdue_update_is_logged_once(incident, ian):
         ({"text": " "}, "text"),
         ({"text": "x" * 5000}, "text"),
         ({"phase": "celebrating"}, "phase"),
-        ({"next_update_minutes": 0}, "next_update_minutes"),
+        ({"next_update_minutes": -1}, "next_update_minutes"),
         ({"next_update_minutes": 10**9}, "next_update_minutes"),
     ],
 )

@@ -55,7 +55,7 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     expect(page.get_by_text("Subscription saved.")).to_be_visible()
     # A public update is emailed to the subscriber.
     commander.get_by_role("link", name="Post update").first.click()
-    commander.locator("#update").get_by_text("Public update", exact=True).click()
+    commander.locator("#update").get_by_role("checkbox", name="Public").check()
     commander.get_by_label("Message").fill("Some folders fail to load.")
     commander.get_by_role("button", name="Post update").click()
     update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update email")[0]

@@ -39,6 +39,7 @@ from apps.status_pages.status_labels import MessageText
 from apps.status_pages.subscribers import list_past_recipients, record_message, record_update
 from apps.status_pages.updates import (
     AUDIENCE_LABELS,
+    StatusPageEntry,
     get_resolution_text,
     list_receiving_audiences,
     list_status_page_entries,
@@ -66,10 +67,7 @@ def route_update(update: Update) -> int:
     if locked_update is None:
         return 0
 
-    queued_count = 0
-    for route in list_eligible_routes(locked_update.incident, locked_update.audience):
-        if _should_send_now(route, locked_update):
-            queued_count += _queue_for_route(route, locked_update)
+    queued_count = sum(_queue_for_route(route, locked_update) for route in list_due_routes(locked_update))
     queued_count += _resolve_for_past_routes(locked_update)
     Update.objects.filter(pk=locked_update.pk).update(routed_at=database_now())
     queued_count += _queue_for_channel(locked_update)
@@ -87,6 +85,12 @@ def send_manually(update: Update, route: Route, *, by: Person) -> int:
     if route not in list_eligible_routes(update.incident, update.audience):
         raise InvalidInputError(f"{route.name} is not in this update's audience. Nothing was sent.", field="route")
     return _queue_for_route(route, update)
+
+
+def list_due_routes(update: Update) -> list[Route]:
+    """Return the notification rules that send the update as soon as it is published."""
+    routes = list_eligible_routes(update.incident, update.audience)
+    return [route for route in routes if _should_send_now(route, update)]
 
 
 def _should_send_now(route: Route, update: Update) -> bool:
@@ -147,22 +151,28 @@ def _resolve_for_past_routes(update: Update) -> int:
     Pagers are skipped. The others get the standard text under the title that they last saw, because `update` was
     written for other readers. Return the number of messages queued.
     """
-    if update.phase != IncidentState.RESOLVED:
-        return 0
     queued_count = 0
+    for route, title in get_routes_awaiting_resolution(update).items():
+        subject = f"{update.phase_label}: {title}"
+        message = MessageText(subject, f"{subject}\n{get_resolution_text(update.incident)}")
+        queued_count += _queue_message(route, update, message, mentions=[])
+        record_message(update.incident, [route], NotifiedStatus.ENDED, title=title)
+    return queued_count
+
+
+def get_routes_awaiting_resolution(update: Update) -> dict[Route, str]:
+    """If the update is a resolution, return the notification rules that await it, with the title that they last saw."""
+    if update.phase != IncidentState.RESOLVED:
+        return {}
+    title_by_route = {}
     for past_recipient in list_past_recipients(update.incident, subscriber_emails=()):
         route = past_recipient.recipient
         assert isinstance(route, Route)  # the empty `subscriber_emails` excludes subscribers
         is_in_audience = route.audience in list_receiving_audiences(update.audience)
         is_pager = get_message_role(route.connection.provider) == "paging"
-        was_already_notified = past_recipient.status == NotifiedStatus.ENDED
-        if was_already_notified or is_pager or not is_in_audience:
-            continue
-        subject = f"{update.phase_label}: {past_recipient.title}"
-        message = MessageText(subject, f"{subject}\n{get_resolution_text(update.incident)}")
-        queued_count += _queue_message(route, update, message, mentions=[])
-        record_message(update.incident, [route], NotifiedStatus.ENDED, title=past_recipient.title)
-    return queued_count
+        if is_in_audience and not is_pager and past_recipient.status != NotifiedStatus.ENDED:
+            title_by_route[route] = past_recipient.title
+    return title_by_route
 
 
 @transaction.atomic
@@ -199,15 +209,29 @@ def _queue_message(route: Route, update: Update, message: MessageText, mentions:
     return queued_count
 
 
+def find_channel_connection(update: Update) -> Connection | None:
+    """Return the connection that posts an internal update in the chat channel that it names."""
+    if not update.channel or update.audience != Visibility.INTERNAL:
+        return None
+    return find_connection("chat", update.incident, update.organisation_id)
+
+
+def names_default_channel(update: Update, chat: Connection) -> bool:
+    return str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
+
+
+def list_entries_to_resolve(update: Update) -> list[StatusPageEntry]:
+    """If the update is a public resolution, return the entries that playbooks opened on external status pages."""
+    is_public_resolution = update.phase == IncidentState.RESOLVED and update.audience == Visibility.PUBLIC
+    return list_status_page_entries(update.incident) if is_public_resolution else []
+
+
 def _queue_for_channel(update: Update) -> int:
     """Queue an internal update for the chat channel that it names. Return the number of messages queued."""
-    if not update.channel:
+    chat = find_channel_connection(update)
+    if chat is None:
         return 0
-    chat = find_connection("chat", update.incident, update.organisation_id)
-    if chat is None or update.audience != Visibility.INTERNAL:
-        return 0
-    default_channel = str(chat.settings.get("channel") or "")
-    is_default_channel = default_channel.lstrip("#") == update.channel.lstrip("#")
+    is_default_channel = names_default_channel(update, chat)
     if is_default_channel and Notification.objects.filter(update=update, connection=chat).exists():
         return 0  # a notification rule already posts it in the connection's default channel
     mentions = resolve_mentions(chat, update.text)
@@ -219,10 +243,8 @@ def _queue_for_channel(update: Update) -> int:
 
 def _resolve_status_page_entries(update: Update) -> int:
     """Post the resolution to each entry that a playbook opened on an external status page."""
-    if update.phase != IncidentState.RESOLVED or update.audience != Visibility.PUBLIC:
-        return 0
     queued_count = 0
-    for entry in list_status_page_entries(update.incident):
+    for entry in list_entries_to_resolve(update):
         connection = Connection.objects.filter(pk=entry.connection_id, organisation_id=update.organisation_id).first()
         if connection:
             queued_count += enqueue_in_thread(

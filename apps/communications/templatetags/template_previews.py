@@ -1,11 +1,15 @@
 """Template tags that preview message templates in the playbook editor."""
 
+from collections.abc import Sequence
+
 from django import template
 
 from apps.accounts.models import Organisation
 from apps.communications.template_preview import TemplateRenderer
+from apps.communications.update_preview import UpdatePreview, build_preview
 from apps.playbooks.definition import Definition, Message
 from apps.playbooks.editor import MessagePreview
+from apps.status_pages.models import Update
 
 register = template.Library()
 
@@ -19,3 +23,8 @@ def get_template_renderer(organisation: Organisation, definition: Definition) ->
 @register.simple_tag
 def preview_template(renderer: TemplateRenderer, message: Message) -> MessagePreview:
     return renderer.render(message)
+
+
+@register.simple_tag
+def preview_updates(updates: Sequence[Update]) -> UpdatePreview:
+    return build_preview(updates)

@@ -192,7 +192,12 @@ class HistoryReplay:
     def _post_update(self, incident: Incident, text: str, phase: str, timestamp: datetime) -> None:
         with backdated(timestamp):
             update = updates.post_update(
-                incident, by=self.commander, audience=Visibility.PUBLIC, text=text, phase=phase
+                incident,
+                by=self.commander,
+                audience=Visibility.PUBLIC,
+                text=text,
+                phase=phase,
+                next_update_minutes=updates.NOT_SCHEDULED,
             )
         Update.objects.filter(pk=update.pk).update(created_at=timestamp, routed_at=timestamp, mailed_at=timestamp)
 

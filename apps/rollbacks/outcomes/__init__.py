@@ -5,7 +5,6 @@ from apps.rollbacks.outcomes.commits.code_changes import find_code_changes, find
 from apps.rollbacks.outcomes.commits.queue import request_comparison
 from apps.rollbacks.outcomes.data_loss import (
     alias_lost_data,
-    get_loss_window_start,
     get_losses,
     list_loss_statuses,
     prefetch_loss_data,

@@ -66,7 +66,11 @@ class NewUpdate(rest_api.Body):
     phase: Annotated[str, rest_api.OneOf(IncidentState)] | None = Field(
         None, description="Defaults to the incident's current state"
     )
-    next_update_minutes: rest_api.Minutes | None = Field(None, description="Minutes until the next update (1 to 10080)")
+    next_update_minutes: rest_api.Minutes | None = Field(
+        None,
+        description="Minutes until the next update (1 to 10080), or 0 for no deadline. "
+        "Defaults to the interval of the template's playbook, or else of the severity",
+    )
     channel: str | None = Field(
         None, description="Chat channel for internal updates. Defaults to the template's channel"
     )
@@ -157,6 +161,8 @@ def create_update(
             channel = template.channel
         if subject is None:
             subject = template.subject
+        if body.next_update_minutes is None and template.audience != Visibility.INTERNAL and not incident.resolved_at:
+            body = body.model_copy(update={"next_update_minutes": template.cadence_minutes})
     if not text:
         raise InvalidInputError("Either text or template is required.", field="text")
 

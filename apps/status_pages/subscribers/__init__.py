@@ -5,6 +5,7 @@ from apps.status_pages.subscribers.mailing import (
     count_emails_by_state,
     finalize_notification,
     get_follower_emails,
+    get_subscriber_emails,
     is_sender_rejection,
     prepare_retry,
 )

@@ -97,15 +97,7 @@ def _resolve_for_past_subscribers(connection: Connection, update: Update) -> int
     The incident may have left the status page, so they get a generic text and the title from their last email instead
     of the update's content. Returns the number of recipients.
     """
-    if update.phase != IncidentState.RESOLVED:
-        return 0
-    subscribers_by_title = defaultdict(list)
-    for last_message in past_recipients.list_past_recipients(update.incident):
-        if last_message.status == NotifiedStatus.ENDED:  # they already know that it is resolved
-            continue
-        recipient = last_message.recipient
-        if isinstance(recipient, Subscription) and _is_in_audience(recipient, update):
-            subscribers_by_title[last_message.title].append(recipient)
+    subscribers_by_title = _group_past_subscribers(update)
     for title, subscribers in subscribers_by_title.items():
         message = MessageText(f"{update.phase_label}: {title}", get_resolution_text(update.incident))
         enqueue_batches(connection, message, subscribers, key=str(update.pk), update=update)
@@ -113,6 +105,28 @@ def _resolve_for_past_subscribers(connection: Connection, update: Update) -> int
             update.incident, subscribers, NotifiedStatus.ENDED, title=title, notified_at=update.created_at
         )
     return sum(len(subscribers) for subscribers in subscribers_by_title.values())
+
+
+def _group_past_subscribers(update: Update) -> dict[str, list[Subscription]]:
+    """If the update is a resolution, return the subscribers who await it, by the title in their last email."""
+    if update.phase != IncidentState.RESOLVED:
+        return {}
+    subscribers_by_title = defaultdict(list)
+    for last_message in past_recipients.list_past_recipients(update.incident):
+        if last_message.status == NotifiedStatus.ENDED:  # they already know that it is resolved
+            continue
+        recipient = last_message.recipient
+        if isinstance(recipient, Subscription) and _is_in_audience(recipient, update):
+            subscribers_by_title[last_message.title].append(recipient)
+    return subscribers_by_title
+
+
+def get_subscriber_emails(update: Update) -> set[str]:
+    """Return the addresses that `email_subscribers` would send an unsaved update to."""
+    if subscriptions.get_email_connection(update.incident.organisation) is None:
+        return set()
+    groups = [list_followers(update.incident, update.audience), *_group_past_subscribers(update).values()]
+    return {subscription.email for group in groups for subscription in group}
 
 
 def _is_in_audience(subscription: Subscription, update: Update) -> bool:

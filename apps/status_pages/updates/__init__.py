@@ -4,10 +4,11 @@ from apps.status_pages.updates.approval import (
     get_pending,
     get_required_approval,
 )
+from apps.status_pages.updates.deadline import NOT_SCHEDULED
 from apps.status_pages.updates.fact_check import find_placeholders, list_data_losses
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates
-from apps.status_pages.updates.playbook_messages import list_status_page_entries
+from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_status_page_entries
 from apps.status_pages.updates.posting import (
     AUDIENCE_LABELS,
     VISIBLE_AUDIENCES,

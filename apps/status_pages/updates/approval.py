@@ -35,6 +35,7 @@ from apps.incidents.impact import build_assessment, copy_for_viewer, get_environ
 from apps.incidents.models import Incident
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
+from apps.status_pages.updates.deadline import get_default_interval
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.models import Visibility
@@ -239,6 +240,9 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     """Return the text, the audience and the next update interval for approvers."""
     pending_update = PendingUpdate.objects.select_related("author", "corrects").get(approval_request=approval_request)
     minutes = pending_update.next_update_minutes
+    if minutes is None:
+        minutes = get_default_interval(pending_update.incident)
+    interval = f"{minutes} minutes after posting" if minutes else "Not scheduled"
     replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
     subject_facts = [Fact("Subject", pending_update.subject)] if pending_update.subject else []
     return [
@@ -247,7 +251,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
         Fact("Message", pending_update.text),
         *replaced_facts,
         Fact("Phase", pending_update.phase_label),
-        Fact("Next update due", f"{minutes} minutes after posting" if minutes else "Not scheduled"),
+        Fact("Next update due", "Unchanged" if pending_update.corrects else interval),
         Fact("On approval", "The update is published on the status page immediately and cannot be withdrawn."),
     ]
 

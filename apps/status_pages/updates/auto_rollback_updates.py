@@ -9,9 +9,9 @@ from apps.incidents.states import IncidentState
 from apps.playbooks.library import get_definition
 from apps.rollbacks.events import RUN_STARTED
 from apps.status_pages.updates import approval
+from apps.status_pages.updates.deadline import DEFAULT_CADENCE_MINUTES
 from apps.status_pages.updates.posting import lock_incident, publish_update
 from apps.status_pages.updates.run_status import describe_phase
-from apps.status_pages.updates.schedule import DEFAULT_CADENCE_MINUTES
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility

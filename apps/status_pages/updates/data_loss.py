@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -14,9 +15,9 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind, Operation
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import get_effects, get_loss_window_start, get_planned_effects, list_loss_statuses
-from apps.rollbacks.planning import EffectOutcome, format_moment, list_step_losses, load_plan
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.outcomes import get_effects, get_planned_effects, list_loss_statuses
+from apps.rollbacks.planning import EffectOutcome, as_sentence, format_moment, list_step_losses, load_plan
 from apps.status_pages import events
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates.posting import get_updates, lock_incident
@@ -25,25 +26,27 @@ from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event, Visibility
 
 TEMPLATE_NAME = "Data loss in this incident"
-SUBJECT = "Some recent changes may be missing"
 
 
 @dataclass(frozen=True)
 class DataLoss:
-    """Changes up to `until` that a run discarded, or may have. `since` is None if it is unknown."""
+    """A loss that a run caused, or may have, in the words of the draft."""
 
-    since: datetime | None
-    until: datetime
-    is_verified_restore: bool
+    text: str
+    service_name: str
+    occurred_at: datetime
 
 
 def draft_data_loss_update(incident: Incident, *, include_announced: bool = False) -> str:
     """Return a draft about the losses that stakeholders have not been told about, or "" if there are none."""
-    runs = with_plans(get_runs_with_duplicates(incident)).select_related("environment").exclude(approved_at=None)
-    losses = [loss for run in runs if run.environment.is_production and (loss := _find_loss(run))]
+    runs = with_plans(get_runs_with_duplicates(incident)).select_related("environment__service")
+    production_runs = [run for run in runs.exclude(approved_at=None) if run.environment.is_production]
+    losses = [loss for run in production_runs for loss in _iter_losses(run, incident)]
     if losses and not include_announced and (announced_at := _find_last_announcement(incident)):
-        losses = [loss for loss in losses if announced_at < loss.until]
-    return " ".join(dict.fromkeys(_describe(loss, incident) for loss in losses))
+        losses = [loss for loss in losses if announced_at < loss.occurred_at]
+    has_several_services = len({run.environment.service_id for run in production_runs}) > 1
+    paragraphs = [f"{loss.service_name}: {loss.text}" if has_several_services else loss.text for loss in losses]
+    return "\n\n".join(dict.fromkeys(paragraphs))
 
 
 @transaction.atomic
@@ -65,41 +68,51 @@ def _find_last_announcement(incident: Incident) -> datetime | None:
     return max(times, default=None)
 
 
-def _find_loss(run: Rollback) -> DataLoss | None:
+def _iter_losses(run: Rollback, incident: Incident) -> Iterator[DataLoss]:
+    """Yield the time window of each restore, then the other accepted losses of the steps that ran or may have."""
     plan = load_plan(run)
     if not plan["losses"] and not get_planned_effects(run).find(EffectKind.DATA):
-        return None
+        return
     steps = list(run.steps.prefetch_related("attempts"))
     effects = get_effects(run, steps)
     specs = {spec["position"]: spec for spec in plan["steps"]}
-    data_effect = effects.find(EffectKind.DATA)
-    if data_effect and data_effect.may_have_happened:
-        positions = set(data_effect.positions)
-        previews = [preview for position in positions for preview in specs[position].get("airlock", {}).values()]
-        starts = [datetime.fromisoformat(preview["lost_from"]) for preview in previews if preview["lost_from"]]
-        since = min(starts, default=None)
-    else:
-        builds = [
-            specs[position] for effect in effects if effect.kind == EffectKind.BUILD for position in effect.positions
-        ]
-        lost_commits = {loss for spec in builds for loss in list_step_losses(spec)}  # not users' data
-        if not any(loss.is_possible and loss.text not in lost_commits for loss in list_loss_statuses(steps, plan)):
-            return None
-        positions = {position for effect in effects for position in effect.positions} or set(specs)
-        since = get_loss_window_start(run) if effects.release else None
+    service_name = run.environment.service.name
+
+    omitted: set[str] = set()
+    for effect in effects:
+        effect_specs = [specs[position] for position in effect.positions]
+        until = _find_last_activity(steps, effect.positions)
+        if effect.kind == EffectKind.BUILD:  # lost commits are not users' data
+            omitted.update(loss for spec in effect_specs for loss in list_step_losses(spec))
+        elif effect.operation == Operation.RESTORE_DATA and effect.may_have_happened and until:
+            previews = [preview for spec in effect_specs for preview in spec.get("airlock", {}).values()]
+            starts = [datetime.fromisoformat(preview["lost_from"]) for preview in previews if preview["lost_from"]]
+            # The provider describes the same window, but only up to the proposal and with internal names.
+            omitted.update(preview["loses"] for preview in previews)
+            text = _describe_restore(incident, effect.outcome, min(starts, default=None), until)
+            yield DataLoss(text, service_name, until)
+
+    effect_positions = {position for effect in effects for position in effect.positions}
+    for loss in list_loss_statuses(steps, plan):
+        if not loss.is_possible or loss.text in omitted:
+            continue
+        positions = {position for position, spec in specs.items() if loss.text in list_step_losses(spec)}
+        if occurred_at := _find_last_activity(steps, positions or effect_positions or set(specs)):
+            text = loss.text if loss.is_confirmed else f"Not yet confirmed: {loss.text}"
+            yield DataLoss(as_sentence(text), service_name, occurred_at)
+
+
+def _find_last_activity(steps: Sequence[Step], positions: Collection[int]) -> datetime | None:
     times = [time for step in steps if step.position in positions and (time := step.finished_at or step.started_at)]
-    is_verified_restore = any(
-        effect.operation == Operation.RESTORE_DATA and effect.outcome == EffectOutcome.DONE for effect in effects
-    )
-    return DataLoss(since, max(times), is_verified_restore) if times else None
+    return max(times, default=None)
 
 
-def _describe(loss: DataLoss, incident: Incident) -> str:
+def _describe_restore(
+    incident: Incident, outcome: EffectOutcome | None, since: datetime | None, until: datetime
+) -> str:
     zone = get_organisation_time_zone(incident.organisation)
-    until = format_moment(loss.until, zone)
-    period = f"between {format_moment(loss.since, zone)} and {until}" if loss.since else f"before {until}"
-    if not loss.is_verified_restore:
-        return f"Some changes made {period} may be missing."
-    if loss.since:
-        return f"We restored data from a backup. Changes made {period} are missing."
-    return f"We restored data from a backup. Changes made after that backup and {period} are missing."
+    start = format_moment(since, zone) if since else "the backup"
+    changes = f"Changes made between {start} and {format_moment(until, zone)}"
+    if outcome == EffectOutcome.DONE:
+        return f"We restored data from a backup. {changes} are missing."
+    return f"Recovery involves restoring data from a backup. {changes} may be missing."

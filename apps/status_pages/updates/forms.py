@@ -1,91 +1,71 @@
-"""Forms for a status update, and for the incident page's composer, which also writes internal notes."""
+"""The form of the incident page's composer, which writes status updates and internal notes."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
 from functools import cached_property
 
 from django import forms
 from django.core.files.uploadedfile import UploadedFile
 from django.http import QueryDict
 from django.utils.datastructures import MultiValueDict
+from django.utils.text import normalize_newlines
 
 from apps.accounts.models import Person
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
+from apps.core.ids import new_id
+from apps.incidents.impact import copy_for_viewer
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
 from apps.incidents.views import NoteForm
+from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
-from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
+from apps.status_pages.updates import approval, data_loss
+from apps.status_pages.updates.deadline import NOT_SCHEDULED, get_default_interval, get_next_update_at
+from apps.status_pages.updates.lifecycle import (
+    MAX_CHANNEL_LENGTH,
+    MAX_SUBJECT_LENGTH,
+    MAX_TEXT_LENGTH,
+    NARROWEST_FIRST,
+    resolve_audiences,
+)
+from apps.status_pages.updates.message_templates import MessageTemplate
+from apps.status_pages.updates.posting import AUDIENCE_LABELS
 from apps.status_pages.updates.run_status import describe_phase
 from apps.timeline.models import Visibility
+from rollback_portal.text import format_count
 
 AUDIENCE_CHOICES = (
-    (Visibility.STAKEHOLDER, "Stakeholders (stakeholder page)"),
-    (Visibility.PUBLIC, "Public (status page)"),
-    (Visibility.INTERNAL, "Team (timeline only)"),
-)
-OTHER_AUDIENCE_CHOICES = (
     (Visibility.INTERNAL, "Team"),
     (Visibility.STAKEHOLDER, "Stakeholders"),
     (Visibility.PUBLIC, "Public"),
 )
-NEXT_UPDATE_CHOICES = (
-    ("15", "In 15 minutes"),
-    ("5", "In 5 minutes"),
-    ("30", "In 30 minutes"),
-    ("60", "In 1 hour"),
-    ("", "Not scheduled"),
-)
-NOTE = "note"
-COMPOSER_AUDIENCE_CHOICES = (  # narrowest first
-    (NOTE, "Internal note"),
-    (Visibility.INTERNAL, "Team update"),
-    (Visibility.STAKEHOLDER, "Stakeholder update"),
-    (Visibility.PUBLIC, "Public update"),
-)
-AUDIENCES = [audience for audience, _ in COMPOSER_AUDIENCE_CHOICES]
+INTERVAL_MINUTES = (5, 15, 30, 60)
+UPDATE_FIELDS = ("text", "subject", "phase", "next_update_minutes", "channel", "announces_data_loss")
 
 
-class UpdateForm(forms.Form):
-    """A status update: text, audience, phase and time of the next update."""
+class ComposerForm(forms.Form):
+    """A status update for the selected audiences, or an internal note if none is selected."""
 
-    audience = forms.ChoiceField(label="Audience", choices=AUDIENCE_CHOICES)
-    other_audiences = forms.MultipleChoiceField(
-        label="Also send to", required=False, choices=OTHER_AUDIENCE_CHOICES, widget=forms.CheckboxSelectMultiple
-    )
-    subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
+    audience = forms.MultipleChoiceField(label="Send to", required=False, choices=AUDIENCE_CHOICES)
     text = forms.CharField(
         label="Message",
-        max_length=4000,
-        widget=forms.Textarea(attrs={"rows": 4}),
-        help_text="In up to three sentences, describe the impact, your response and any action users need to take.",
+        max_length=MAX_TEXT_LENGTH,
+        widget=forms.Textarea(attrs={"rows": 1, "placeholder": "Write a note or update"}),
     )
+    subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     phase = forms.ChoiceField(
         label="Phase", required=False, choices=[("", "Current incident state"), *IncidentState.choices]
     )
-    next_update_minutes = forms.TypedChoiceField(
-        label="Next update", required=False, choices=NEXT_UPDATE_CHOICES, initial="15", coerce=int, empty_value=None
-    )
-    channel = forms.CharField(
-        label="Chat channel",
-        required=False,
-        max_length=80,
-        help_text="Team updates only. Leave blank to post only to the timeline.",
-    )
-    announces_data_loss = forms.BooleanField(required=False, widget=forms.HiddenInput)  # set by the draft
-
-
-class ComposerForm(UpdateForm):
-    """The fields of a status update and of a note. `audience` selects which of them apply."""
-
-    audience = forms.ChoiceField(label="Audience", choices=COMPOSER_AUDIENCE_CHOICES, widget=forms.RadioSelect)
-    text = forms.CharField(
-        label="Message",
-        max_length=4000,
-        widget=forms.Textarea(attrs={"rows": 1, "placeholder": "Add a note for responders"}),
-    )
+    next_update_minutes = forms.IntegerField(label="Next update", required=False)
+    channel = forms.CharField(label="Team chat channel", required=False, max_length=MAX_CHANNEL_LENGTH)
     occurred_at = NoteForm.base_fields["occurred_at"]
+    announces_data_loss = forms.BooleanField(required=False, widget=forms.HiddenInput)
+    template_text = forms.CharField(required=False, widget=forms.HiddenInput)  # as inserted, to detect edits
 
     def __init__(
         self,
@@ -94,23 +74,23 @@ class ComposerForm(UpdateForm):
         *,
         incident: Incident,
         person: Person,
-        audience: str = "",
+        audiences: Sequence[str] = (),
     ) -> None:
-        """Work out what the person may post, and preselect `audience` if it is valid."""
+        """Preselect the valid `audiences`."""
+        if data is not None:  # pages of earlier versions send "other_audiences" and the audience "note"
+            data = data.copy()
+            submitted = [*data.getlist("audience"), *data.getlist("other_audiences")]
+            data.setlist("audience", [] if "note" in submitted else submitted)
         super().__init__(data, files, auto_id="composer_%s")
         self.incident = incident
+        self.person = person
+        self.template_problem = ""
         self.may_add_note = may_lead(person, incident)
         self.may_post_update = may_write_update(person, incident, Visibility.INTERNAL)
-        self.may_write_to_stakeholders = may_write_update(person, incident)
-        self.may_post_publicly = may_post_update(person, incident)
-        if audience not in AUDIENCES:
-            # Default to an internal note (the pseudo-audience NOTE), unless the person may only post status updates.
-            may_only_post_updates = self.may_post_update and not self.may_add_note
-            audience = Visibility.STAKEHOLDER if may_only_post_updates else NOTE
-        text = "" if audience == NOTE else self.default_update_text
-        self.initial = {"audience": audience, "text": text}
-        if incident.resolved_at:
-            self.initial["next_update_minutes"] = ""  # none can be scheduled
+        selected = [audience for audience in audiences if audience in NARROWEST_FIRST]
+        if not selected and self.may_post_update and not self.may_add_note:
+            selected = [Visibility.STAKEHOLDER]
+        self.initial = {"audience": selected, "text": self.default_update_text if selected else ""}
 
     @cached_property
     def default_update_text(self) -> str:
@@ -118,23 +98,125 @@ class ComposerForm(UpdateForm):
         return "" if self.incident.updates.exists() else describe_phase(self.incident)
 
     @property
+    def audiences(self) -> list[str]:
+        """The valid selected audiences, narrowest first."""
+        selected = self["audience"].data if self.is_bound else self.initial["audience"]
+        return [audience for audience in NARROWEST_FIRST if audience in selected]
+
+    @property
     def is_note(self) -> bool:
-        return self["audience"].value() == NOTE
+        return not self["audience"].value()
+
+    @property
+    def is_external(self) -> bool:
+        return any(audience != Visibility.INTERNAL for audience in self.audiences)
 
     @property
     def permission(self) -> PermissionResult:
-        """Whether the user may write for the selected audience."""
-        return self.may_add_note if self.is_note else self.may_post_update
+        """Whether the user may write a note, or an update for the widest selected audience."""
+        if not self.audiences:
+            return self.may_add_note
+        return may_write_update(self.person, self.incident, self.audiences[-1])
 
     @property
-    def requested_template(self) -> str | None:
-        """The message template to insert, "" to list the templates, or None if the message was submitted."""
-        return self.data.get("template")
+    def interval_choices(self) -> list[tuple[str, str]]:
+        """The options for the next update. The default has no value, so it is evaluated on publication."""
+        default = get_default_interval(self.incident)
+        if self.incident.resolved_at:
+            return [("", _format_interval(default))]
+        intervals = {*INTERVAL_MINUTES, default}
+        selected = str(self["next_update_minutes"].value())
+        if re.fullmatch(r"\d{1,5}", selected):  # a playbook can have any cadence
+            intervals.add(int(selected))
+        ordered = [*sorted(intervals - {NOT_SCHEDULED}), NOT_SCHEDULED]
+        return [
+            ("" if minutes == default and str(minutes) != selected else str(minutes), _format_interval(minutes))
+            for minutes in ordered
+        ]
+
+    @property
+    def approval_notice(self) -> str:
+        """Who must approve the update before it is published, or "" if no one must."""
+        if not self.is_external:
+            return ""
+        if not may_post_update(self.person, self.incident):
+            return "Someone who can send updates must approve it first."
+        label = AUDIENCE_LABELS[Visibility(self.audiences[-1])]
+        approvers = approval.describe_required_approvers(self.incident, self.person).get(label)
+        return f"Updates for {label}: {approvers}." if approvers else ""
+
+    @property
+    def pending_count(self) -> int:
+        return approval.get_pending(self.incident).count()
 
     def clean(self) -> None:
-        if self["audience"].value() != Visibility.INTERNAL:
-            self.cleaned_data["channel"] = ""  # the field is hidden
+        # Ignore the fields that are hidden for the selected audiences.
+        if Visibility.INTERNAL not in self.audiences:
+            self.cleaned_data["channel"] = ""
+        if not self.is_external:
+            self.cleaned_data["next_update_minutes"] = None
         if not self.is_note:
-            self.errors.pop("occurred_at", None)  # only notes show this field, so ignore its errors for a status update
+            self.errors.pop("occurred_at", None)
             if self.files:
                 self.add_error(None, "Only internal notes can have attachments. Nothing was posted.")
+
+    def copy_unbound(self) -> ComposerForm:
+        """Return a form that shows the submitted input without validating it."""
+        form = ComposerForm(incident=self.incident, person=self.person)
+        form.initial = {field.name: field.data for field in self if field.data is not None}
+        return form
+
+    def insert_template(self, template: MessageTemplate) -> None:
+        """Fill in the unbound form. The template replaces suggested text, but is appended to typed text."""
+        values = dict(self.initial)
+        text = values.get("text", "").strip()
+        if text in ("", self.default_update_text, values.get("template_text")):
+            values |= {"text": template.text, "audience": [template.audience]}
+            if values.get("template_text"):  # these belong to the template that is replaced
+                values |= {"subject": "", "channel": "", "announces_data_loss": False}
+        else:
+            if template.text not in normalize_newlines(text):
+                values["text"] = f"{text}\n\n{template.text}"
+            # Neither text may reach a wider audience than it was written for.
+            narrowed = {min(audience, template.audience, key=NARROWEST_FIRST.index) for audience in self.audiences}
+            values["audience"] = sorted(narrowed)
+        values["template_text"] = template.text
+        values["subject"] = values.get("subject") or template.subject
+        values["channel"] = values.get("channel") or template.channel
+        if template.name == data_loss.TEMPLATE_NAME:
+            values["announces_data_loss"] = True
+        if template.cadence_minutes and not self.incident.resolved_at:
+            values["next_update_minutes"] = template.cadence_minutes
+        self.initial = values
+        self.template_problem = template.problem
+
+    def build_updates(self) -> list[Update]:
+        """Return the unsaved updates that the bound form would post, the widest last. Invalid fields are left empty.
+
+        Raises InvalidInputError if the next update cannot be scheduled.
+        """
+        self.is_valid()
+        values = self.cleaned_data
+        widest, has_team_copy = resolve_audiences(self.audiences)
+        return [
+            Update(
+                id=new_id(),
+                organisation_id=self.incident.organisation_id,
+                incident=copy_for_viewer(self.incident, FULL_VISIBILITY),  # delivery does not depend on the author
+                audience=audience,
+                text=values.get("text", ""),
+                subject=values.get("subject", ""),
+                phase=values.get("phase") or self.incident.state,
+                channel=values.get("channel", ""),
+                has_team_copy=has_team_copy and audience == widest,
+                created_at=database_now(),
+                next_update_at=get_next_update_at(self.incident, audience, values.get("next_update_minutes")),
+            )
+            for audience in ([Visibility.INTERNAL, widest] if has_team_copy else [widest])
+        ]
+
+
+def _format_interval(minutes: int) -> str:
+    if minutes == NOT_SCHEDULED:
+        return "Not scheduled"
+    return f"In {format_count(minutes, 'minute') if minutes % 60 else format_count(minutes // 60, 'hour')}"

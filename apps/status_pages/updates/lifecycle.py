@@ -23,7 +23,8 @@ from apps.status_pages import events
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import approval, fact_check
-from apps.status_pages.updates.posting import get_next_update_at, lock_incident, publish_update
+from apps.status_pages.updates.deadline import get_next_update_at
+from apps.status_pages.updates.posting import lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event, Visibility
 
@@ -42,18 +43,23 @@ def post_to_audiences(
 
     A public update also reaches stakeholders, so they get no copy. The team does, because it waits for no approval.
     """
-    if not audiences:
-        raise InvalidInputError("Select an audience.", field="audience")
     for audience in audiences:
         may_write_update(by, incident, audience).raise_if_denied()
-    widest = max(map(_validate_audience, audiences), key=NARROWEST_FIRST.index)
-    has_team_copy = Visibility.INTERNAL in audiences and widest != Visibility.INTERNAL
+    widest, has_team_copy = resolve_audiences(audiences)
     if has_team_copy:
         post_update(incident, by=by, audience=Visibility.INTERNAL, **fields)
     outcome = post_update(incident, by=by, audience=widest, has_team_copy=has_team_copy, **fields)
     if announces_data_loss:
         record_event(events.DATA_LOSS_UPDATE_WRITTEN, outcome, by=by, incident=incident)
     return outcome
+
+
+def resolve_audiences(audiences: Collection[str]) -> tuple[str, bool]:
+    """Return the widest audience, and whether the team gets a separate copy. Raises InvalidInputError."""
+    if not audiences:
+        raise InvalidInputError("Select an audience.", field="audience")
+    widest = max(map(_validate_audience, audiences), key=NARROWEST_FIRST.index)
+    return widest, Visibility.INTERNAL in audiences and widest != Visibility.INTERNAL
 
 
 @transaction.atomic
@@ -63,7 +69,7 @@ def post_update(
     by: Principal,
     audience: str,  # internal, stakeholder or public
     text: str,
-    next_update_minutes: int | None = None,  # when the next external update is due; None clears that time
+    next_update_minutes: int | None = None,  # None for the default interval; NOT_SCHEDULED removes the deadline
     phase: str | None = None,  # defaults to the incident's state
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
@@ -97,7 +103,7 @@ def post_update(
     duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
         return duplicate
-    get_next_update_at(incident, next_update_minutes)  # called only to reject a bad interval before requesting approval
+    get_next_update_at(incident, audience, next_update_minutes)  # rejects a bad interval before requesting approval
     if audience == Visibility.INTERNAL or may_post_update(by, incident):
         policy_decision = approval.get_required_approval(incident, audience, by=by)
     else:

@@ -69,7 +69,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
             if may_roll_back or EffectKind.RELEASE not in predict_kinds(definition):
                 _add_templates(templates, definition, variables)
     if latest_runs and (text := data_loss.draft_data_loss_update(incident, include_announced=not incident.resolved_at)):
-        draft = MessageTemplate(data_loss.TEMPLATE_NAME, Visibility.STAKEHOLDER, text, None, subject=data_loss.SUBJECT)
+        draft = MessageTemplate(data_loss.TEMPLATE_NAME, Visibility.STAKEHOLDER, text, None)
         return [draft, *templates.values()]
     return list(templates.values())
 

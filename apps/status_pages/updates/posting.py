@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from datetime import datetime, timedelta
 from itertools import zip_longest
 from uuid import UUID
 
@@ -12,13 +11,13 @@ from django.db.models import Q, QuerySet
 from apps.accounts.permissions import Actor, Principal
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
-from apps.core.exceptions import InvalidInputError
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
 from apps.status_pages.models import Update
+from apps.status_pages.updates.deadline import apply_update_deadline, get_next_update_at
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.models import Visibility
 
@@ -27,9 +26,6 @@ AUDIENCE_LABELS = {
     Visibility.STAKEHOLDER: "stakeholders",
     Visibility.PUBLIC: "the public",
 }
-
-
-MAX_NEXT_UPDATE_MINUTES = 7 * 24 * 60  # one week
 
 
 def publish_update(
@@ -44,7 +40,7 @@ def publish_update(
 
     `approval_request` is the approval, if any; Postgres verifies that the approved text matches.
     """
-    next_update_at = get_next_update_at(incident, next_update_minutes)
+    next_update_at = get_next_update_at(incident, str(fields["audience"]), next_update_minutes)
     update = Update.objects.create(
         organisation_id=incident.organisation_id,
         incident=incident,
@@ -53,9 +49,7 @@ def publish_update(
         approval_request=approval_request,
         **fields,
     )
-    if update.audience != Visibility.INTERNAL:  # internal updates do not affect the external deadline
-        incident.next_update_at = next_update_at
-        incident.save(update_fields=["next_update_at"])
+    apply_update_deadline(incident, update)
     record_event(
         events.UPDATE_POSTED,
         update,
@@ -95,25 +89,6 @@ def apply_correction(
     return update
 
 
-def get_next_update_at(incident: Incident, minutes: int | None) -> datetime | None:
-    """Return when the next update is due, or None.
-
-    Raises InvalidInputError if `minutes` is out of range or the incident is resolved.
-    """
-    if minutes is None:
-        return None
-    if not 1 <= minutes <= MAX_NEXT_UPDATE_MINUTES:
-        raise InvalidInputError(
-            f"The next update must be due in 1 to {MAX_NEXT_UPDATE_MINUTES} minutes.",
-            field="next_update_minutes",
-        )
-    if incident.state == IncidentState.RESOLVED:
-        raise InvalidInputError(
-            "A next update cannot be scheduled for a resolved incident.", field="next_update_minutes"
-        )
-    return database_now() + timedelta(minutes=minutes)
-
-
 def lock_incident(incident_id: UUID, organisation_id: UUID) -> Incident:
     """Lock and return the incident, which serializes its updates."""
     return Incident.objects.select_for_update(no_key=True).get(pk=incident_id, organisation_id=organisation_id)
@@ -125,25 +100,6 @@ def get_updates(incident: Incident) -> QuerySet[Update]:
     # A duplicate's resolution would wrongly suggest that this incident is resolved.
     is_duplicate_resolution = Q(phase=IncidentState.RESOLVED) & ~Q(incident=incident)
     return updates.exclude(is_duplicate_resolution).order_by("-created_at")
-
-
-def transfer_update_deadline(duplicate: Incident, survivor: Incident) -> None:
-    """Give the survivor the earlier deadline, because the duplicate's readers still expect their next update.
-
-    The default deadline for a first update was promised to no one, and is dropped if the survivor has had an update.
-    """
-    if duplicate.next_update_at is None:
-        return
-    updates = Update.objects.filter(build_incident_filter(survivor.pk) | build_incident_filter(duplicate.pk))
-    external_updates = updates.exclude(audience=Visibility.INTERNAL)
-    is_promised = (
-        external_updates.filter(next_update_at=duplicate.next_update_at).exists()
-        or duplicate.events.filter(kind=events.UPDATE_DEADLINE_SET.name).exists()
-    )
-    if not is_promised and external_updates.filter(incident=survivor).exists():
-        return
-    is_due_later = Q(next_update_at=None) | Q(next_update_at__gt=duplicate.next_update_at)
-    Incident.objects.filter(is_due_later, pk=survivor.pk).update(next_update_at=duplicate.next_update_at)
 
 
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.incidents.events import DECLARED, REOPENED, SEVERITY_CHANGED
-from apps.incidents.models import Severity
 from apps.playbooks.library import get_definition
 from apps.rollbacks.events import PROPOSED
+from apps.status_pages.updates.deadline import DEFAULT_CADENCE_MINUTES, bring_deadline_forward
 from apps.status_pages.updates.posting import lock_incident
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
-
-DEFAULT_CADENCE_MINUTES: dict[str, int] = {Severity.P0: 15, Severity.P1: 30, Severity.P2: 60, Severity.P3: 24 * 60}
 
 
 @event_handler("schedule first updates", DECLARED, REOPENED, SEVERITY_CHANGED, PROPOSED, eager=True)
@@ -37,6 +35,4 @@ def schedule_first_update(event: Event) -> None:
     due_at = opened_at + timedelta(minutes=minutes)
     if due_at <= event.occurred_at:  # nobody was promised that time, so it must not show as overdue
         due_at = event.occurred_at + timedelta(minutes=minutes)
-    if incident.next_update_at is None or due_at < incident.next_update_at:
-        incident.next_update_at = due_at
-        incident.save(update_fields=["next_update_at"])
+    bring_deadline_forward(incident, due_at)

@@ -2,42 +2,76 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from uuid import UUID
 
+from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.views.decorators.http import require_POST
+from django.urls import reverse
+from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.core.exceptions import ApplicationError
+from apps.accounts.permission_codes import ADMINISTER
+from apps.accounts.permissions import may
+from apps.approvals.models import ApprovalRequest
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.forms import add_form_error
-from apps.incidents.models import Incident
 from apps.incidents.views import get_internal_incident, submit_note
-from apps.status_pages.updates.forms import AUDIENCES, ComposerForm
-from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
-from apps.status_pages.views.updates import get_template_values, submit_update
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.updates.forms import UPDATE_FIELDS, ComposerForm
+from apps.status_pages.updates.lifecycle import post_to_audiences
+from apps.status_pages.updates.message_templates import list_templates, render_template
+from apps.timeline.models import Visibility
 from apps.web.requests import Request
 
 
 @require_POST
 def compose(request: Request, pk: UUID) -> HttpResponse:
-    """Add a note, post an update, or list or insert templates. The input is redisplayed unless it was saved."""
+    """Add a note, post or preview an update, or list or insert templates. Unsaved input is redisplayed."""
     incident = get_internal_incident(request, pk)
     form = ComposerForm(request.POST, request.FILES, incident=incident, person=request.person)
+    if "show" in request.POST:
+        return _render_section(request, form)
     try:
+        if template_name := request.POST.get("template"):
+            form.may_post_update.raise_if_denied()
+            filled_form = form.copy_unbound()
+            filled_form.insert_template(render_template(incident, template_name))
+            return _render_composer(request, filled_form)
+        if "template" in request.POST:  # an earlier version's "Use template" button, which must not post
+            return _render_composer(request, form.copy_unbound())
         form.permission.raise_if_denied()
-        if form.requested_template is not None:  # a template's name, or "" to list the templates
-            return _render_templates(request, form)
         if form.is_valid():
-            if form.is_note:
-                next_url = submit_note(request, incident, form)
-            else:
-                next_url = submit_update(request, incident, form)
+            next_url = submit_note(request, incident, form) if form.is_note else _submit_update(request, form)
             return _redirect_after_save(request, next_url)
     except ApplicationError as error:
         add_form_error(form, error)
-        return _render_composer(request, incident, {"form": form}, status=error.status)
-    return _render_composer(request, incident, {"form": form}, status=422)
+        return _render_composer(request, form, status=error.status)
+    return _render_composer(request, form, status=422)
+
+
+@require_http_methods(["GET", "POST"])
+def create_update(request: Request, pk: UUID) -> HttpResponse:
+    """Serve the URL of the former update form: GET opens the composer, and POST submits it."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    if request.method == "GET":
+        query = request.GET.copy()
+        query.setdefault("audience", Visibility.STAKEHOLDER)
+        return redirect(f"{incident.get_absolute_url()}?{query.urlencode()}#update")
+    if "audience" not in request.POST:
+        raise InvalidInputError("Select an audience.", field="audience")
+    return compose(request, pk)
+
+
+def _submit_update(request: Request, form: ComposerForm) -> str:
+    """Post the update in a valid form, or request its approval. Return the URL to redirect to."""
+    fields = {name: form.cleaned_data[name] for name in UPDATE_FIELDS}
+    outcome = post_to_audiences(form.incident, form.audiences, by=request.person, **fields)
+    if isinstance(outcome, ApprovalRequest):
+        messages.info(request, "Approval requested. The update will be published once it is approved.")
+        return reverse("status_pages:pending_updates", args=[form.incident.pk])
+    messages.success(request, "Update posted.")
+    return form.incident.get_absolute_url()
 
 
 def _redirect_after_save(request: Request, url: str) -> HttpResponse:
@@ -47,47 +81,28 @@ def _redirect_after_save(request: Request, url: str) -> HttpResponse:
     return redirect(url)
 
 
-def _render_templates(request: Request, submitted_form: ComposerForm) -> HttpResponse:
-    """Redisplay the composer with the list of message templates, or with the requested template inserted."""
-    submitted_form.may_post_update.raise_if_denied()
-    incident = submitted_form.incident
-    values = {field.name: field.data for field in submitted_form if field.name in submitted_form.data}
-    context: dict[str, object]
-    if submitted_form.requested_template:
-        template = render_template(incident, submitted_form.requested_template)
-        _insert_template(values, template, submitted_form)
-        context = {"template_problem": template.problem}
+def _render_section(request: Request, form: ComposerForm) -> HttpResponse:
+    """Render the template menu or the preview, which load on demand. Without JavaScript, render the whole form."""
+    form.may_post_update.raise_if_denied()
+    context: dict[str, object] = {"incident": form.incident, "form": form.copy_unbound()}
+    if request.POST["show"] == "templates":
+        context |= {"show_templates": True, "message_templates": list_templates(form.incident)}
+        partial = "status_pages/_composer_templates.html"
     else:
-        context = {"message_templates": list_templates(incident), "show_templates": True}
-    form = ComposerForm(incident=incident, person=request.person)
-    form.initial.update(values)
-    return _render_composer(request, incident, {**context, "form": form})
+        try:
+            form.permission.raise_if_denied()
+            context["draft_updates"] = form.build_updates()
+        except ApplicationError as error:
+            context["preview_error"] = error.message
+        context |= {"show_preview": True, "may_add_rules": may(request.person, ADMINISTER)}
+        partial = "status_pages/_composer_preview.html"
+    return render(request, partial if _is_htmx(request) else "status_pages/composer.html", context)
 
 
-def _insert_template(values: dict[str, str], template: MessageTemplate, form: ComposerForm) -> None:
-    """Apply the template to the field `values`. Its text replaces the default text, but follows any typed text."""
-    typed_text = values.get("text", "").strip()
-    selected_audience = values.get("audience", "")
-    values.update(get_template_values(template))
-    values.pop("other_audiences", None)  # they were selected for another text
-    if form.incident.resolved_at:
-        values["next_update_minutes"] = ""  # none can be scheduled
-    if not typed_text or typed_text == form.default_update_text:
-        return
-    values["text"] = f"{typed_text}\n\n{template.text}"
-    if selected_audience in AUDIENCES:
-        # Neither text may reach a wider audience than it was written for. AUDIENCES is narrowest first.
-        values["audience"] = min(selected_audience, template.audience, key=AUDIENCES.index)
-
-
-def _render_composer(
-    request: Request, incident: Incident, context: Mapping[str, object], status: int = 200
-) -> HttpResponse:
+def _render_composer(request: Request, form: ComposerForm, status: int = 200) -> HttpResponse:
     """Render the composer in place for htmx, and on a page of its own without JavaScript."""
-    context = {**context, "incident": incident}
-    if _is_htmx(request):
-        return render(request, "status_pages/_composer.html", context, status=status)
-    return render(request, "status_pages/composer.html", context, status=status)
+    template = "status_pages/_composer.html" if _is_htmx(request) else "status_pages/composer.html"
+    return render(request, template, {"form": form, "incident": form.incident}, status=status)
 
 
 def _is_htmx(request: Request) -> bool:

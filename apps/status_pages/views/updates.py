@@ -1,4 +1,4 @@
-"""Views for an incident's stakeholder status page and for posting status updates."""
+"""Views for an incident's stakeholder status page and for managing status updates."""
 
 from __future__ import annotations
 
@@ -7,13 +7,11 @@ from uuid import UUID
 from django.contrib import messages
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
-from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
-from apps.core.forms import ReasonForm, capture_form_errors
-from apps.incidents.models import Incident
+from apps.core.forms import ReasonForm
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
@@ -21,9 +19,7 @@ from apps.status_pages.models import PendingUpdate
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live
 from apps.status_pages.subscribers import subscriptions
-from apps.status_pages.updates import approval, corrections, data_loss, lifecycle, unannounced_incidents
-from apps.status_pages.updates.forms import NEXT_UPDATE_CHOICES, UpdateForm
-from apps.status_pages.updates.message_templates import MessageTemplate, list_templates, render_template
+from apps.status_pages.updates import approval, corrections, data_loss, unannounced_incidents
 from apps.status_pages.views.forms import CorrectionForm
 from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
 from apps.web.edits import with_edit_lock
@@ -68,31 +64,6 @@ def status_fragment(request: Request, pk: UUID) -> HttpResponse:
     """Return the status page's current fragment without streaming."""
     incident = get_incident_or_404(request, pk, allow_merged=True)
     return build_fragment_response(live.get_topic_name(request), incident.pk, get_member_audience(request.person))
-
-
-@require_http_methods(["GET", "POST"])
-def create_update(request: Request, pk: UUID) -> HttpResponse:
-    """Compose and post a status update, optionally starting from a template."""
-    incident = get_internal_incident(request, pk)
-    may_post_update(request.person, incident).raise_if_denied()
-    templates = list_templates(incident)
-    template = _get_selected_template(request, incident, templates)
-    initial = get_template_values(template) if template else {"audience": request.GET.get("audience", "")}
-    if incident.resolved_at:
-        initial["next_update_minutes"] = ""  # none can be scheduled
-    form = UpdateForm(request.POST or None, initial=initial)
-    if form.is_valid():
-        with capture_form_errors(form):
-            next_url = submit_update(request, incident, form)
-            return redirect(next_url)
-    context = {
-        "form": form,
-        "message_templates": templates,
-        "template_problem": template.problem if template else "",
-        "approvers_by_audience": approval.describe_required_approvers(incident, request.person),
-        "pending_count": approval.get_pending(incident).count(),
-    }
-    return render_incident_page(request, "status_pages/update.html", incident, context)
 
 
 @require_http_methods(["GET", "POST"])
@@ -157,38 +128,3 @@ def withdraw_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse
     approval.withdraw(pending_update, by=request.person)
     messages.success(request, "Update withdrawn. Nothing was published.")
     return redirect("status_pages:pending_updates", incident.pk)
-
-
-def submit_update(request: Request, incident: Incident, form: UpdateForm) -> str:
-    """Post the update in a valid form, or request its approval. Return the URL to redirect to."""
-    fields = {name: form.cleaned_data[name] for name in UpdateForm.base_fields}
-    audiences = [fields.pop("audience"), *fields.pop("other_audiences")]
-    outcome = lifecycle.post_to_audiences(incident, audiences, by=request.person, **fields)
-    if isinstance(outcome, ApprovalRequest):
-        messages.info(request, "Approval requested. The update will be published once it is approved.")
-        return reverse("status_pages:pending_updates", args=[incident.pk])
-    messages.success(request, "Update posted.")
-    return incident.get_absolute_url()
-
-
-def _get_selected_template(
-    request: Request, incident: Incident, templates: list[MessageTemplate]
-) -> MessageTemplate | None:
-    """Return the template named in `?template=`, rendered with live metrics. Applies only to GET requests."""
-    name = request.GET.get("template", "")
-    is_selected = request.method == "GET" and any(template.name == name for template in templates)
-    return render_template(incident, name) if is_selected else None
-
-
-def get_template_values(template: MessageTemplate) -> dict[str, str]:
-    """Return the update form's values for a template."""
-    cadence = str(template.cadence_minutes or "")
-    next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"
-    return {
-        "audience": template.audience,
-        "subject": template.subject,
-        "text": template.text,
-        "next_update_minutes": next_update_minutes,
-        "channel": template.channel,
-        "announces_data_loss": str(template.name == data_loss.TEMPLATE_NAME),
-    }

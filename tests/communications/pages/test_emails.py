@@ -27,6 +27,7 @@ from tests.communications.support.subscribing import (
     organisation,
 )
 from tests.communications.support.templates import published
+from tests.editor_pages import read_post_forms
 
 __all__ = ["amy", "api_environment", "cleo", "mail", "organisation", "published", "rule"]
 
@@ -45,9 +46,9 @@ def test_template_subject_is_delivered(
     else:
         browser = browser_for(ian)
         path = f"/incidents/{incident.pk}/{source}/"
-        page = browser.post(path, selection) if source == "composer" else browser.get(path, selection)
-        assert b'name="subject"' in page.content
-        browser.post(path, page.context["form"].initial)
+        page = browser.post(path, selection) if source == "composer" else browser.get(path, selection, follow=True)
+        [fields] = [form.data for form in read_post_forms(page.text) if "subject" in form.data]
+        browser.post(path, fields)
     email_subscribers(Update.objects.get())
     deliver()
     for recipient in (ADA, "bo@example.com"):
