@@ -1,4 +1,4 @@
-"""REST API for checklists: list an incident's checklists and check off items."""
+"""REST API for checklists: list an incident's checklists, assign tasks and check off items."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from django.conf import settings
 from django.urls import reverse
 from ninja import Field, Query, Router, Status
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_internal_visibility, may
 from apps.checklists import lifecycle
@@ -17,12 +18,20 @@ from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.api import IncidentParticipant
 from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.impact import build_run_filter
+from apps.incidents.permissions import may_lead
 from apps.web import rest_api
 from apps.web.requests import Request
 
 router = Router(tags=["checklists"])
 
 ItemState = Literal["open", "done", "not_applicable"]
+
+
+class NewIncidentTask(rest_api.Body):
+    """A task for one user."""
+
+    text: str
+    owner: UUID = Field(description="The assignee, who must be able to complete the incident's checklist items.")
 
 
 class NewChecklistCompletion(rest_api.Body):
@@ -115,6 +124,19 @@ def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing])
     incident_filter = build_incident_filter(incident.pk, visibility=get_internal_visibility(request.actor))
     checklists = Checklist.objects.filter(run_filter, incident_filter).prefetch_related("items__completions__person")
     return rest_api.paginate(request, checklists, order="id", render=ChecklistResponse.from_model)
+
+
+@router.post("/incidents/{id}/tasks", response={201: ChecklistItemResponse}, summary="Assign a task")
+@rest_api.idempotent
+def assign_task(request: Request, id: str, body: NewIncidentTask) -> Status[ChecklistItemResponse]:
+    """Adds an item to the incident's Tasks checklist and notifies its owner. Also allowed after resolution."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    incident = get_unmerged_or_404(request, id)
+    person = rest_api.require_person(request)
+    may_lead(person, incident).raise_if_denied()
+    owner = rest_api.resolve_reference(Person, request, "owner", pk=body.owner)
+    item = lifecycle.assign_task(incident, by=person, text=body.text, owner=owner)
+    return Status(201, ChecklistItemResponse.from_model(item))
 
 
 @router.post(

@@ -6,6 +6,7 @@ from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 CHECKLIST_OPENED = register_event_kind("checklist.opened", "Checklist created: {title} ({count})")
 ITEM_ADDED = register_event_kind("checklist.item_added", "{actor} added an item to “{title}”: {text}")
+TASK_ASSIGNED = register_event_kind("checklist.task_assigned", "{actor} assigned a task to {owner}: {text}")
 ITEM_DONE = register_event_kind("checklist.item_done", "{actor} completed: {text}{note}")
 ITEM_NOT_APPLICABLE = register_event_kind("checklist.item_ruled_out", "{actor} marked as not applicable: {text}{note}")
 ITEM_CLOSED_EXTERNALLY = register_event_kind(

@@ -15,14 +15,18 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.checklists import events
 from apps.checklists.models import Checklist, Item, ItemCompletion
-from apps.checklists.permissions import may_check_off
+from apps.checklists.permissions import can_own_task, may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.text import clean_multiline_text
+from apps.incidents.duplicates import raise_if_merged
+from apps.incidents.impact import lock_incident
 from apps.incidents.models import Incident
+from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from rollback_portal.text import format_count
 
+TASKS_TITLE = "Tasks"
 MAX_ITEM_LENGTH = 500  # characters of item text
 MAX_NOTE_LENGTH = 4000  # characters, for notes and evidence
 EVENT_KIND_BY_RESULT = {
@@ -83,6 +87,33 @@ def add_item(
 
     Raises InvalidInputError. The caller must check the permissions of `by`.
     """
+    item = _append_item(incident, title, text=text, owner=owner, due_at=due_at)
+    owner_name = owner.name if owner else ""
+    record_event(events.ITEM_ADDED, item, by=by, incident=incident, title=title, text=item.text, owner=owner_name)
+    return item
+
+
+@transaction.atomic
+def assign_task(incident: Incident, *, by: Person, text: str, owner: Person) -> Item:
+    """Give `owner` a task, even after the incident is resolved. An event handler notifies them.
+
+    Raises `ForbiddenError`, `IncidentMergedError`, or `InvalidInputError` if `owner` could not complete it.
+    """
+    incident = lock_incident(incident)
+    may_lead(by, incident).raise_if_denied()
+    raise_if_merged(incident, by)
+    if not can_own_task(owner, incident):
+        raise InvalidInputError(
+            f"{owner.name} cannot work on {incident.reference}. Select someone else, or ask an administrator to give "
+            "them access.",
+            field="owner",
+        )
+    item = _append_item(incident, TASKS_TITLE, text=text, owner=owner, due_at=None)
+    record_event(events.TASK_ASSIGNED, item, by=by, incident=incident, text=item.text, owner=owner.name)
+    return item
+
+
+def _append_item(incident: Incident, title: str, *, text: str, owner: Person | None, due_at: datetime | None) -> Item:
     text = clean_multiline_text(text, "text", limit=MAX_ITEM_LENGTH)
     if owner is not None and not owner.active:
         raise InvalidInputError(
@@ -95,10 +126,10 @@ def add_item(
             organisation_id=incident.organisation_id,
             incident=incident,
             title=title,
-            position=incident.checklists.count() + 1,
+            position=0 if title == TASKS_TITLE else incident.checklists.count() + 1,  # tasks are listed first
         )
 
-    item = Item.objects.create(
+    return Item.objects.create(
         organisation_id=incident.organisation_id,
         checklist=checklist,
         position=checklist.items.count() + 1,
@@ -106,10 +137,6 @@ def add_item(
         owner=owner,
         due_at=due_at,
     )
-    record_event(
-        events.ITEM_ADDED, item, by=by, incident=incident, title=title, text=text, owner=owner.name if owner else ""
-    )
-    return item
 
 
 @transaction.atomic

@@ -60,6 +60,9 @@ class Item(OrganisationRow):
             )
         ]
 
+    def get_absolute_url(self) -> str:
+        return f"{self.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{self.pk}"
+
     @property
     def assignee_label(self) -> str:
         """The owner's name, else the role's name, or an empty string if unassigned."""

@@ -5,11 +5,12 @@ from __future__ import annotations
 from uuid import UUID
 
 from django import forms
-from django.http import HttpResponse
+from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_visible_to, may
 from apps.checklists import lifecycle
@@ -18,7 +19,11 @@ from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
 from apps.core.editing.edit_form import EditForm
 from apps.core.exceptions import NotFoundError
+from apps.core.forms import capture_form_errors
+from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.incidents.views import get_incident_to_edit, render_incident_page
 from apps.web.edits import with_edit_lock
+from apps.web.pickers import get_picker
 from apps.web.requests import Request
 
 RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Reopen"))
@@ -46,6 +51,35 @@ class CheckOffForm(forms.Form):
     completion = forms.CharField()
 
 
+class AssignTaskForm(forms.Form):
+    owner = PickerField(label="Assignee", empty="Assign to…")
+    text = forms.CharField(
+        label="Task",
+        max_length=lifecycle.MAX_ITEM_LENGTH,
+        widget=forms.TextInput({"placeholder": "Add a task", "autocomplete": "off"}),
+    )
+
+    def __init__(self, data: QueryDict | None = None, *, person: Person, owner: Person | None = None) -> None:
+        super().__init__(data, initial={"owner": owner.pk if owner else None}, auto_id="task_%s")
+        bind_pickers(self, owner=get_picker("people", person))
+
+
+@require_http_methods(["GET", "POST"])
+def assign_task(request: Request, pk: UUID) -> HttpResponse:
+    """Assign a task from the incident's page or, without JavaScript, on a page of its own."""
+    is_inline = "HX-Request" in request.headers
+    incident = get_incident_to_edit(request, pk)
+    form = AssignTaskForm(request.POST if request.method == "POST" else None, person=request.person)
+    if form.is_valid():
+        with capture_form_errors(form):
+            item = lifecycle.assign_task(incident, by=request.person, **form.cleaned_data)
+            if not is_inline:
+                return redirect(item)
+            form = AssignTaskForm(person=request.person, owner=item.owner)  # the stream shows the new task
+    template = "checklists/_task_form.html" if is_inline else "incidents/action_form.html"
+    return render_incident_page(request, template, incident, {"form": form, "action_label": "Assign task"})
+
+
 @require_GET
 def item_detail(request: Request, pk: UUID) -> HttpResponse:
     """Show an item with its completion history."""
@@ -68,7 +102,7 @@ def check_off_item(request: Request) -> HttpResponse:
     if request.GET.get("from") == "follow-ups":
         url = reverse("incidents:follow_ups", args=[item.checklist.incident_id])
         return redirect(f"{url}#item-{item.pk}")
-    return _redirect_to_incident(item)
+    return redirect(item)
 
 
 @require_POST
@@ -80,7 +114,7 @@ def check_off_item_with_note(request: Request, pk: UUID) -> HttpResponse:
     if not form.is_valid():
         return render(request, "checklists/item.html", _build_item_context(request, item, form), status=422)
     lifecycle.set_item_result(item, by=request.person, **form.cleaned_data)
-    return _redirect_to_incident(item)
+    return redirect(item)
 
 
 def _get_item_or_404(request: Request, item_id: UUID | str) -> Item:
@@ -104,7 +138,3 @@ def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> d
         "form": form,
         "may_check_off": may_check_off(request.person, item),
     }
-
-
-def _redirect_to_incident(item: Item) -> HttpResponse:
-    return redirect(f"{item.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}")

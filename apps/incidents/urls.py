@@ -25,6 +25,7 @@ urlpatterns = [
     path("incidents/<uuid:pk>/notes/", notes.create_note, name="create_note"),
     path("incidents/<uuid:pk>/notes/<uuid:note_id>/", notes.note_detail, name="note"),
     path("incidents/<uuid:pk>/files/<uuid:attachment_id>/", notes.download_attachment, name="attachment"),
+    path("incidents/<uuid:pk>/title/", corrections.update_title, name="update_title"),
     path("incidents/<uuid:pk>/severity/", corrections.update_severity, name="update_severity"),
     path("incidents/<uuid:pk>/privacy/", incidents.update_privacy_risk, name="update_privacy_risk"),
     path("incidents/<uuid:pk>/confirmation/", incidents.confirm_reassessment, name="confirm_reassessment"),

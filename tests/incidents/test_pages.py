@@ -167,7 +167,7 @@ def test_streamed_fragments_match_page_fragments(browser_for, ian, active_incide
         partials = browser.get(partials_url).content.decode()
         assert partials.count("<hx-partial") == (3 if path == "/" else 4)
         assert "csrf" not in partials
-        for fragment in ('id="now-production"',) if path == "/" else ('id="incident-heading"', 'id="timeline"'):
+        for fragment in ('id="now-production"',) if path == "/" else ('id="incident-state"', 'id="timeline"'):
             assert fragment in full_page
             assert fragment in partials
 

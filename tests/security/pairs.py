@@ -184,6 +184,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "name_clients": "incidents:update_clients",
     "import_clients": "incidents:import_clients",
     "list_checklists": "incidents:next_step",
+    "assign_task": "checklists:assign_task",
     "create_completion": "checklists:complete_item",
     "get_advice": "rollbacks:advice",
     "create_decision": "rollbacks:create_choice",

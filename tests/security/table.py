@@ -585,6 +585,7 @@ INCIDENTS = {
     "api:name_clients": api_write(ADMINISTER, scopes=ADMIN, body={"names": ["Kestrel"]}),
     "api:set_affected": api_write(DECLARE, service=True, body={"parts": []}),
     "incidents:create_note": requires(DECLARE, body={"text": "Noted"}),
+    "incidents:update_title": requires(DECLARE, body={"title": "Uploads fail"}),
     "incidents:update_severity": requires(DECLARE, body={"severity": "P0"}),
     "incidents:update_privacy_risk": requires(DECLARE, body={"at_risk": "yes"}),
     "incidents:update_commander": requires(DECLARE),
@@ -641,6 +642,7 @@ INCIDENTS = {
     "status_pages:pending_updates": INTERNAL_ONLY,
     "status_pages:withdraw_update": AccessRule(personas=frozenset({"responder"})),
     "checklists:item": INTERNAL_ONLY,
+    "checklists:assign_task": requires(DECLARE, body={"text": "Check the logs", "owner": "{somebody}"}),
     "checklists:complete_item": requires(CHECK_OFF_ITEMS, body={"completion": "{item}:done"}),
     "checklists:complete_item_with_note": requires(CHECK_OFF_ITEMS, body={"result": "done"}),
     "api:list_incidents": api_read(),
@@ -714,6 +716,7 @@ INCIDENTS = {
     "api:list_pending_updates": api_read(SEE_INTERNAL),
     "api:withdraw_pending_update": AccessRule(personas=frozenset({"responder"}), scopes=WRITE),
     "api:list_checklists": api_read(SEE_INTERNAL),
+    "api:assign_task": api_write(DECLARE, body={"text": "Check the logs", "owner": "{somebody}"}),
     "api:create_completion": api_write(CHECK_OFF_ITEMS, body={"result": "done"}),
 }  # fmt: skip
 ROLLBACKS = {

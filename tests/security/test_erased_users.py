@@ -27,6 +27,8 @@ OPTIONAL_FIELDS = {
     "drills:plan": {"leader": "{person}"},
     "api:create_drill": {"leader": "{person}"},
     "postmortems:create_task": {"owner": "{person}", "due_on": "2030-01-04"},
+    "checklists:assign_task": {"owner": "{person}"},
+    "api:assign_task": {"owner": "{person}"},
     "api:create_task": {"owner": "{person}"},
 }
 

@@ -60,6 +60,7 @@ EDITS = [
     ("incidents:settings", "P1_meaning", "First", "Second"),
     ("incidents:settings", "names", "First", "Second"),
     ("incidents:edit", "title", "First", "Second"),
+    ("incidents:update_title", "title", "First", "Second"),
     ("incidents:note", "text", "First", "Second"),
     ("incidents:update_severity", "severity", "P0", "P2"),
     ("incidents:update_commander", "commander", "{somebody}", "{self}"),

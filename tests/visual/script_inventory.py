@@ -62,6 +62,7 @@ SCRIPT_MARKUP = {
     "step-picker": "data-step-search",
     "submit-on-change": "data-submit-on-change",
     "tabs": "data-tabs",
+    "title-editor": 'id="title-editor"',
     "unsaved-guard": "data-guard",
     "your-time": "<your-time",
 }

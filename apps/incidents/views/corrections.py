@@ -16,8 +16,8 @@ from apps.incidents import lifecycle
 from apps.incidents.lifecycle import corrections
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm
-from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, ReopenForm, SeverityForm, TitleForm
+from apps.incidents.views.lookup import get_incident_to_edit, get_internal_incident, render_incident_page
 from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
@@ -40,12 +40,32 @@ def edit_incident(request: Request, pk: UUID) -> HttpResponse:
 
 @require_http_methods(["GET", "POST"])
 @with_edit_lock
+def update_title(request: Request, pk: UUID) -> HttpResponse:
+    """Edit the title in the incident's heading or, without JavaScript, on a page of its own."""
+    is_inline = "HX-Request" in request.headers
+    incident = get_incident_to_edit(request, pk)
+    data = request.POST if request.method == "POST" else None
+    form = TitleForm(data, initial={"title": incident.title}, auto_id="heading_%s")
+    if form.is_valid():
+        with capture_form_errors(form):
+            incident = corrections.correct(incident, by=request.person, title=form.cleaned_data["title"])
+            if is_inline:
+                return render_incident_page(request, "incidents/_title_saved.html", incident, {})
+            return redirect(incident)
+    template = "incidents/_title_form.html" if is_inline else "incidents/action_form.html"
+    return render_incident_page(request, template, incident, {"form": form, "action_label": "Change title"})
+
+
+@require_http_methods(["GET", "POST"])
+@with_edit_lock
 def update_severity(request: Request, pk: UUID) -> HttpResponse:
-    incident = get_internal_incident(request, pk)
+    """Change the severity. With `?menu`, a GET returns the choices for the incident's heading."""
+    incident = get_incident_to_edit(request, pk)
     if request.method == "GET":
-        return render_action_form(
-            request, incident, SeverityForm(incident=incident, person=request.person), "Change severity"
-        )
+        form = SeverityForm(incident=incident, person=request.person)
+        if "menu" in request.GET:
+            return render_incident_page(request, "incidents/_severity_menu.html", incident, {"form": form})
+        return render_action_form(request, incident, form, "Change severity")
     form = SeverityForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
         return render_action_form(request, incident, form, "Change severity")

@@ -183,6 +183,10 @@ class SeverityForm(EditForm):
         field.choices = terms.get_severity_choices(incident.organisation_id)
 
 
+class TitleForm(EditForm):
+    title = forms.CharField(label="Title", max_length=200, widget=forms.TextInput({"autocomplete": "off"}))
+
+
 class EditIncidentForm(EditForm):
     keep_if_omitted = ("resolved_at",)
 

@@ -12,9 +12,10 @@ from django.shortcuts import render
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_internal_visibility, may
 from apps.core.exceptions import NotFoundError
-from apps.incidents.duplicates import redirect_if_merged
+from apps.incidents.duplicates import raise_if_merged, redirect_if_merged
 from apps.incidents.impact import scope
 from apps.incidents.models import Incident
+from apps.incidents.permissions import may_lead
 from apps.web.requests import Request
 
 
@@ -37,6 +38,17 @@ def get_internal_incident(request: Request, pk: UUID, *, allow_merged: bool = Fa
     incident = get_incident_or_404(request, pk, allow_merged=allow_merged)
     may(request.person, SEE_INTERNAL, incident).raise_if_denied()
     return scope.copy_for_viewer(incident, get_internal_visibility(request.person))
+
+
+def get_incident_to_edit(request: Request, pk: UUID) -> Incident:
+    """Return the incident for a form on its page. Raises `NotFoundError`, `ForbiddenError` or `IncidentMergedError`.
+
+    An htmx request does not follow a merge, which would put the survivor's form on the duplicate's page.
+    """
+    incident = get_internal_incident(request, pk, allow_merged="HX-Request" in request.headers)
+    raise_if_merged(incident, request.person)
+    may_lead(request.person, incident).raise_if_denied()
+    return incident
 
 
 def render_incident_page(
