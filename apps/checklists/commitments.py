@@ -37,7 +37,7 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
             item.due_at,
             completed_at,
             evidence,
-            _get_item_url(item),
+            item.get_absolute_url(),
             is_checklist_item=True,
         )
 
@@ -53,7 +53,3 @@ def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
         subject_id__in=[str(item.pk) for item in items],
     )
     return {event.subject_id: event for event in closure_events.order_by("occurred_at")}
-
-
-def _get_item_url(item: Item) -> str:
-    return f"{item.checklist.incident.get_absolute_url()}?tab=follow-ups#item-{item.pk}"

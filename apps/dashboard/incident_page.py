@@ -18,10 +18,10 @@ from apps.dashboard.situation import Situation
 from apps.detection.models import Alert
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp, list_follow_ups
-from apps.incidents.impact import build_run_filter
+from apps.incidents.impact import build_run_filter, list_unconfirmed_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import Entry, get_related_info
-from apps.incidents.permissions import may_lead
+from apps.incidents.permissions import may_declare, may_lead
 from apps.paging.status import list_recent
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
@@ -113,6 +113,11 @@ def build_viewer_context(situation: Situation, person: Person, *, include_detail
         **build_tab_context(situation, person),
         "warnings": load_warnings(situation, person),
         "may_write_update": may_write_update(person, situation.incident),
+        "unconfirmed_environments": [
+            environment
+            for environment in list_unconfirmed_environments(situation.incident)
+            if may_declare(person, environment)
+        ],
         "include_details": include_details,
         "recent_pages": list_recent(situation.incident) if include_details and situation.related_rows.has_pages else [],
         "related_info": get_related_info(situation.incident, person) if include_details else None,

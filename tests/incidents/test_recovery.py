@@ -5,12 +5,15 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.deployments.models import Service
+from apps.detection.models import Alert
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
-from apps.incidents.impact.recovery import get_recovery, record_recoveries
+from apps.incidents.impact import observations
+from apps.incidents.impact.recovery import get_recovery, list_unconfirmed_environments, record_recoveries
 from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, move, set_impacts
 from apps.incidents.lifecycle import corrections, merging
 from apps.incidents.models import Incident
@@ -21,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.metrics.history_builder import HistoryBuilder
+from tests.providers.factories import ConnectionFactory
 
 MINUTE = timedelta(minutes=1)
 
@@ -54,6 +58,57 @@ def recover(incident):
     probe(incident.environment)
     assert recovered_at(incident)
     return recovered_at(incident)
+
+
+def store_ended_alert(incident):
+    Alert.objects.create(
+        organisation=incident.organisation,
+        connection=ConnectionFactory(organisation=incident.organisation),
+        environment=incident.environment,
+        incident=incident,
+        ended_at=incident.started_at + MINUTE,
+    )
+
+
+@pytest.fixture
+def finished_run(environment):
+    history = HistoryBuilder(environment)
+    incident = history.incident(timezone.now() - 30 * MINUTE, lasted=None)
+    Incident.objects.update(state="monitoring")
+    return history.rollback(incident, decided=1)
+
+
+def test_run_without_a_measured_failure_needs_a_user_to_confirm_the_recovery(finished_run, ian, browser_for):
+    incident, browser = finished_run.incident, browser_for(ian)
+    probe(incident.environment)
+    assert recovered_at(incident) is None
+    assert not incident.events.filter(kind="incident.recovered").exists()
+    assert list_unconfirmed_environments(reload(incident)) == [incident.environment]
+
+    url = reverse("incidents:update_impact", args=[incident.pk, incident.environment_id])
+    response = browser.post(url, {"impact": "recovered", "next": incident.get_absolute_url()})
+    assert response.url == incident.get_absolute_url()
+    assert recovered_at(incident)
+    assert list_unconfirmed_environments(reload(incident)) == []
+
+
+@pytest.mark.parametrize(("failed_rounds", "has_recovered"), [(1, False), (3, True)])
+def test_failure_before_the_run_counts_without_a_stored_breach(environment, finished_run, failed_rounds, has_recovered):
+    record_probe_round(environment, failures=0)
+    for index in range(failed_rounds):
+        at = finished_run.first_call_at - timedelta(seconds=10 * (index + 1))
+        ProbeRound.objects.create(
+            organisation=environment.organisation, environment=environment, at=at, requests=1, failures=1
+        )
+    record_recoveries()
+    assert bool(recovered_at(finished_run.incident)) is has_recovered
+
+
+def test_recovery_that_an_earlier_version_inferred_remains(incident):
+    inferred = observations.Observation(incident.started_at, timezone.now(), is_inferred=True)
+    observations.save(incident, incident.environment_id, inferred)
+    probe(incident.environment)
+    assert recovered_at(incident) == inferred.recovered_at
 
 
 def test_later_run_single_failure_resolution_and_new_rto_change_nothing(incident, ian, api_client_for, browser_for):
@@ -131,11 +186,9 @@ def test_alert_withdraws_the_recovery_until_it_ends(incident, monkeypatch):
 
 
 @pytest.mark.parametrize("is_marked", [True, False])
-def test_fix_that_did_not_work_is_no_recovery(environment, ian, is_marked):
-    history = HistoryBuilder(environment)
-    incident = history.incident(timezone.now() - 30 * MINUTE, lasted=None)
-    Incident.objects.update(state="monitoring")
-    history.rollback(incident, decided=1)
+def test_fix_that_did_not_work_is_no_recovery(environment, finished_run, ian, is_marked):
+    incident = finished_run.incident
+    store_ended_alert(incident)
     probe(environment)
     assert recovered_at(incident)
     if is_marked:
@@ -184,11 +237,12 @@ def test_merge_keeps_a_recovery_unless_the_other_incident_started_later(
     assert recovered_at(survivor) == (None if started_later else recovery_time)
 
 
-def test_healthy_probe_after_a_run_is_the_recovery_and_markers_name_each_run(environment):
+def test_healthy_probe_after_an_alert_and_a_run_is_the_recovery_and_markers_name_each_run(environment):
     history = HistoryBuilder(environment)
     incident = history.incident(timezone.now() - 30 * MINUTE, lasted=None)
     Incident.objects.update(state="monitoring")
     rollback = history.rollback(incident, decided=1)
+    store_ended_alert(incident)
     record_recoveries()
     assert recovered_at(incident) is None
     probe(environment)

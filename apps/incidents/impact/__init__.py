@@ -28,7 +28,7 @@ from apps.incidents.impact.impact_history import (
 )
 from apps.incidents.impact.open_periods import OpenPeriod, get_open_periods
 from apps.incidents.impact.reassessments import build_assessment, filter_confirmable, list_account_ids
-from apps.incidents.impact.recovery import Recovery, get_recovery
+from apps.incidents.impact.recovery import Recovery, get_recovery, list_unconfirmed_environments
 from apps.incidents.impact.scope import (
     MAX_ENVIRONMENTS,
     add_environments,

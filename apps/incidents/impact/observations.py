@@ -16,7 +16,7 @@ class Observation:
     affected_at: datetime
     recovered_at: datetime | None = None
     is_breached: bool = False
-    is_inferred: bool = False  # the recovery follows from a successful run, as no threshold was breached
+    is_inferred: bool = False  # the recovery follows a successful run, and no breach was stored
     breached_sources: frozenset[str] = frozenset()  # each must show the recovery
 
 

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import BooleanField, F, Func, Max, Q, QuerySet, Value
+from django.db.models import BooleanField, F, Func, Max, Min, Q, QuerySet, Value
 from django.db.models.functions import Now
 from django.utils import timezone
 
@@ -71,6 +71,19 @@ def get_recovery(incident: Incident) -> Recovery:
     times = [_get_outage_end(row) for row in scope.list_affected_environments(incident)]
     recovered_at = max(incident.started_at, *filter(None, times)) if all(times) else None
     return Recovery(incident.started_at, incident.rto, recovered_at)
+
+
+def list_unconfirmed_environments(incident: Incident) -> list[Environment]:
+    """Return the environments of a monitored incident that have no recovery, and no breach whose end would show one."""
+    if incident.state != IncidentState.MONITORING:
+        return []
+    return [
+        row.environment
+        for row in scope.list_affected_environments(incident)
+        if not (
+            row.recovered_at or get_recovery_time(row) or observations.load(incident, row.environment_id).is_breached
+        )
+    ]
 
 
 def _get_outage_end(row: AffectedEnvironment) -> datetime | None:
@@ -177,13 +190,19 @@ def _find_breach_start(
     has_other_breach = any(not breach.is_synthetic and breach.at > since for breach in health.breaches)
     if recovered_at:
         since = max(since, get_current_period(environment, now).start)
-    if not any(verdict.state is PathState.FAILING for verdict in judge_paths(environment, since, now).values()):
+    if not _was_failing(environment, since, now):
         return now if has_other_breach else None
     if recovered_at is None:
         return now
     if not has_other_breach and not is_resolving and may_be_unreported_deployment(environment, since, now):
         return None
     return find_first_failed_check(environment, max(recovered_at, row.recovered_at or recovered_at), now)
+
+
+def _was_failing(environment: Environment, since: datetime, until: datetime) -> bool:
+    """Return whether synthetic checks of any path were failing at the end of the period."""
+    verdicts = judge_paths(environment, max(since, until - MAX_WINDOW), until)
+    return any(verdict.state is PathState.FAILING for verdict in verdicts.values())
 
 
 def _get_source(breach: Measurement) -> str:
@@ -232,20 +251,28 @@ def _has_firing_alert(row: AffectedEnvironment) -> bool:
 
 
 def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datetime | None:
-    """Return when the environment was measured as healthy after a successful run.
+    """Return when the environment was measured as healthy after a successful run that ended a measured failure.
 
-    Where no threshold was breached, being healthy is no evidence of a recovery on its own.
+    No breach is stored, so the failure must show in an alert, the run's outcome or the checks before the run. Checks
+    that never failed say nothing about the incident.
     """
     if row.incident.state == IncidentState.INVESTIGATING:  # no run has started
         return None
     runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
     runs = runs.filter(finished_at__gt=affected_at, undoes_id=None).exclude(stages__state="failed")
-    fixed_at: datetime | None = runs.aggregate(at=Max("finished_at"))["at"]
+    times = runs.aggregate(started_at=Min("first_call_at"), fixed_at=Max("finished_at"))
+    fixed_at: datetime | None = times["fixed_at"]
     if fixed_at is None:
         return None
     alerts = row.incident.alerts.filter(environment=row.environment_id)
     now = database_now()
     alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
+    if not (
+        (alerts_ended_at and alerts_ended_at > affected_at)
+        or runs.filter(stored_outcome__verdict="better").exists()
+        or _was_failing(row.environment, affected_at, times["started_at"] or fixed_at)
+    ):
+        return None
     since = min(max(fixed_at, alerts_ended_at or fixed_at), now)
     since = max([since, *list_failure_times(row.environment, since, now)])
     clean_rounds = filter_measured(since).filter(environment=row.environment_id, failures=0)

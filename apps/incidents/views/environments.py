@@ -27,6 +27,7 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import ImpactForm
 from apps.incidents.views.lookup import get_internal_incident, render_incident_page
+from apps.people.sign_in import get_next_url
 from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
@@ -122,7 +123,8 @@ def update_impact(request: Request, pk: UUID, environment_id: UUID) -> HttpRespo
     else:
         change = ImpactChange(environment, impact, recovered=False)
     scope_changes.set_impacts(incident, [change], by=request.person)
-    return _redirect_to_list(request, pk, f"Impact on {environment} saved.")
+    message = f"{environment} marked as recovered." if impact == RECOVERED else f"Impact on {environment} saved."
+    return _redirect_to_list(request, pk, message)
 
 
 @require_POST
@@ -175,7 +177,7 @@ def _build_impact_form(incident: Incident, affected: AffectedEnvironment, data: 
 
 def _redirect_to_list(request: Request, pk: UUID, message: str) -> HttpResponse:
     messages.success(request, message)
-    return redirect("incidents:environments", pk=pk)
+    return redirect(get_next_url(request, default=reverse("incidents:environments", args=[pk])))
 
 
 def _render_page(request: Request, incident: Incident, status: int = 200) -> HttpResponse:

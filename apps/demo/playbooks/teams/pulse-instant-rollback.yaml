@@ -82,7 +82,7 @@ steps:
     use: status.create
     with:
       name: "{incident.title}"
-      body: We have rolled back to the previous version. Messaging is working again, and we are monitoring the results.
+      body: We have rolled back to the previous version and are monitoring the results.
       status: monitoring
     only_if: incident.externally_visible
     on_failure: continue
