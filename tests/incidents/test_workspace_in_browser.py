@@ -12,6 +12,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.checklists.lifecycle import create_checklist
 from apps.deployments.models import Service
 from apps.incidents.impact.scope import add_environments
+from apps.incidents.lifecycle import change_severity
 from apps.incidents.timeline import notes
 from apps.rollbacks.engine import worker
 from apps.rollbacks.lifecycle import vote_on_run
@@ -100,9 +101,40 @@ def test_rollback_is_approved_and_followed_in_place(settings, scenario, live_wor
         expect(fold.get_by_text("Step 1 completed")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
         expect(page.locator("#decision [data-result]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
         expect(draft).to_have_value("Checking the logs")
+        page.get_by_role("button", name="Mark as recovered").click()
+        expect(page.locator("#recovery-time")).to_contain_text("Met in")
         page.get_by_role("link", name="Resolve incident").click()
         page.get_by_role("button", name="Resolve incident").click()
         expect(page.locator("[data-incident-state=resolved]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
+
+
+def test_heading_and_tasks_are_edited_in_place(settings, environment, ian):
+    incident = IncidentFactory(environment=environment, severity="P1")
+    with open_incident(settings, ian, incident) as page:
+        page.locator("[data-tab=follow-ups]").click()
+        page.get_by_label("Assignee").select_option(str(ian.pk))
+        task = page.get_by_role("textbox", name="Task")
+        task.fill("Check the CDN logs")
+        page.get_by_role("heading", level=1).click()
+        title = page.get_by_role("textbox", name="Title")
+        expect(title).to_be_focused()
+        title.press("Escape")
+        page.keyboard.press("Enter")  # the focus is back on "Edit title"
+        title.fill("Uploads fail")
+        call_in_thread(lambda: change_severity(incident, by=ian, severity="P2"))
+        expect(page.locator("#incident-severity")).to_contain_text("P2", timeout=LIVE_TIMEOUT_MS)
+        title.press("Enter")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Uploads fail")
+        expect(page.get_by_label("Edit title")).to_be_focused()
+
+        task.press("Enter")
+        expect(page.get_by_role("checkbox", name="Check the CDN logs")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
+        expect(task).to_be_empty()
+        expect(task).to_be_focused()
+
+        page.get_by_title("Change severity").click()
+        page.get_by_role("button", name="P0").click()
+        expect(page.locator("#incident-severity")).to_contain_text("P0")
 
 
 def test_long_names_and_many_incidents_leave_the_page_usable(settings, environment, ian):
