@@ -51,10 +51,11 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
     if events := history.build_timeline(history.events.filter(seq__in=revision.event_seqs).select_related("incident")):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
-    parts.append("## Metrics")
-    if history.review and not snapshot:  # reviewed by an earlier version, which stored no snapshot
-        parts.append(UNSTORED_METRICS_NOTICE)
-    parts.append(snapshot.metrics_table if snapshot else render_metrics_table(incident))
+    if metrics_table := snapshot.metrics_table if snapshot else render_metrics_table(incident):
+        parts.append("## Metrics")
+        if history.review and not snapshot:  # reviewed by an earlier version, which stored no snapshot
+            parts.append(UNSTORED_METRICS_NOTICE)
+        parts.append(metrics_table)
     if tasks := format_tasks(history, zone):
         parts.append("## Action items\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
@@ -62,8 +63,16 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
 
 def render_metrics_table(incident: Incident) -> str:
     """Render the incident's current metrics and targets as a Markdown table."""
-    rows = [_format_metric_row(metric) for metric in get_incident_metrics(incident)]
-    return "\n".join([*METRICS_TABLE_HEADER, *rows])
+    rows = [
+        f"| {result.metric.title} | {result.value_label} | {result.target_label} |"
+        for result in filter_measurements(get_incident_metrics(incident))
+    ]
+    return "\n".join([*METRICS_TABLE_HEADER, *rows]) if rows else ""
+
+
+def filter_measurements(metrics: list[MetricResult]) -> list[MetricResult]:
+    """Drop the metrics without a value, and the rates, which only mean something across many incidents."""
+    return [result for result in metrics if result.value is not None and not result.metric.is_ratio]
 
 
 def _iter_timeline_lines(incident: Incident, events: list[Event], zone: ZoneInfo) -> Iterator[str]:
@@ -75,13 +84,6 @@ def _iter_timeline_lines(incident: Incident, events: list[Event], zone: ZoneInfo
         day = f"{local_time:%d %B} " if local_time.date() != previous_date else ""
         previous_date = local_time.date()
         yield f"- **{day}{local_time:%H:%M:%S %Z}** {_collapse_whitespace(text)}"
-
-
-def _format_metric_row(metric: MetricResult) -> str:
-    value_text = metric.value_label
-    if metric.metric.is_ratio and metric.stats.cases:
-        value_text = f"{metric.stats.matching} of {metric.stats.cases}"
-    return f"| {metric.metric.title} | {value_text} | {metric.target_label} |"
 
 
 def _collapse_whitespace(text: str) -> str:

@@ -12,8 +12,10 @@ from apps.incidents.causes import describe_changes, get_causes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
 from apps.incidents.models import Incident
-from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metrics
+from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE, SUCCESS_RATE
+from apps.metrics.report import MISSED, MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
+from apps.postmortems.document import filter_measurements
 from apps.releases.gate import list_root_causes
 from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.outcomes import get_code_changes, get_effects, prefetch_effects
@@ -21,16 +23,24 @@ from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import list_data_losses
 from rollback_portal.sdk.durations import format_duration
 
+ADVERSE_OUTCOMES = {
+    SUCCESS_RATE.name: "A rollback did not succeed, or failed a follow-up check.",
+    FALSE_ALARM_RATE.name: "An alert was a false positive.",
+    LOSS_RATE.name: "A rollback step with data loss ran, or may have run.",
+}
+
 
 def build_initial_content(incident: Incident) -> dict[str, object]:
     """Return the section texts and selected events of the first revision."""
-    metrics = [metric for metric in get_incident_metrics(incident) if metric.state != NO_DATA]
+    metrics = get_incident_metrics(incident)
+    measurements = filter_measurements(metrics)
+    problems = [_format_metric(metric) for metric in measurements if metric.state == MISSED]
     return {
         "summary": _draft_summary(incident),
         "impact": _draft_impact(incident),
         "causes": _draft_causes(incident),
-        "went_well": _format_bullets([_format_metric(metric) for metric in metrics if metric.state != MISSED]),
-        "went_badly": _format_bullets([_format_metric(metric) for metric in metrics if metric.state == MISSED]),
+        "went_well": _format_bullets([_format_metric(metric) for metric in measurements if metric.state != MISSED]),
+        "went_badly": _format_bullets(problems + _list_adverse_outcomes(metrics)),
         # "chosen" is the field name for the events in the timeline.
         "chosen": sorted(timeline_selection.select_key_events(timeline_selection.list_candidates(incident))),
     }
@@ -130,9 +140,18 @@ def _list_code_changes(incident: Incident) -> list[str]:
     return list(dict.fromkeys(summaries))
 
 
+def _list_adverse_outcomes(metrics: list[MetricResult]) -> list[str]:
+    """State what lies behind each imperfect rate, instead of the rate."""
+    return [
+        ADVERSE_OUTCOMES[result.metric.name]
+        for result in metrics
+        if result.metric.is_ratio
+        and result.stats.matching != (result.stats.cases if result.metric.higher_is_better else 0)
+    ]
+
+
 def _format_metric(metric: MetricResult) -> str:
-    value_text = f"{metric.stats.matching} of {metric.stats.cases}" if metric.metric.is_ratio else metric.value_label
-    return f"{metric.metric.title}: {value_text} (target: {metric.target_label})."
+    return f"{metric.metric.title}: {metric.value_label} (target: {metric.target_label})."
 
 
 def _format_bullets(lines: list[str]) -> str:

@@ -8,3 +8,7 @@ REVIEWED = register_event_kind(
     "postmortem.reviewed", "{actor} reviewed and approved the post-mortem (revision {number})"
 )
 PUBLISHED = register_event_kind("postmortem.published", "{actor} published the post-mortem (revision {number})")
+EDITS_DISCARDED = register_event_kind("postmortem.edits_discarded", "{actor} discarded edits to the post-mortem")
+REVIEW_REQUESTED = register_event_kind(
+    "postmortem.review_requested", "{actor} asked {reviewer} to review the post-mortem (revision {number})"
+)

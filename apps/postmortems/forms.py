@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import json
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from django import forms
 from django.http import QueryDict
+from pydantic import TypeAdapter, ValidationError
 
 from apps.accounts.models import Person
 from apps.core.editing.forms import MergingForm
@@ -14,8 +17,9 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Incident
 from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_content
 from apps.postmortems.meeting import get_default_start
-from apps.postmortems.models import SECTION_TITLES, PostmortemRevision
+from apps.postmortems.models import SECTION_TITLES, Postmortem
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
+from apps.postmortems.review_requests import get_candidates
 from apps.web.pickers import get_picker
 
 MAX_REVISION_NUMBER = 2**31 - 1
@@ -28,6 +32,19 @@ HINTS = {
 }
 
 
+@dataclass(frozen=True)
+class BaseContent:
+    summary: str
+    impact: str
+    causes: str
+    went_well: str
+    went_badly: str
+    chosen: list[int]
+
+
+BASE_JSON = TypeAdapter(BaseContent)
+
+
 class RevisionNumberForm(forms.Form):
     """The number of the revision that the user has read."""
 
@@ -35,27 +52,42 @@ class RevisionNumberForm(forms.Form):
 
 
 class RevisionForm(MergingForm):
-    """The section texts and selected events. Revisions are immutable, so the number `based_on` identifies the base."""
+    """The section texts and selected events. `base` is the JSON of the content that the user started from."""
 
-    based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
+    # The base revision of input that a browser stored under an earlier version.
+    based_on = forms.IntegerField(required=False, min_value=1, max_value=MAX_REVISION_NUMBER)
     state = forms.CharField(required=False)  # the review state that the page showed
     chosen = forms.TypedMultipleChoiceField(label="Timeline events", required=False, coerce=int)
 
-    def __init__(self, data: QueryDict | None, *, revision: PostmortemRevision, numbers: list[int]) -> None:
+    def __init__(
+        self, data: QueryDict | None, *, postmortem: Postmortem, content: dict[str, Any], numbers: list[int]
+    ) -> None:
         """Add a text field per section. `numbers` are the sequence numbers of the events offered for the timeline."""
-        super().__init__(data, initial={**get_content(revision), "based_on": revision.number})
+        super().__init__(data, initial={**content, "base": json.dumps(content)})
+        self.postmortem = postmortem
         for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(
                 label=title,
                 required=False,
                 max_length=MAX_TEXT_LENGTH,
-                widget=forms.Textarea(attrs={"rows": rows}),
-                help_text=HINTS[name],
+                widget=forms.Textarea(attrs={"rows": rows, "placeholder": HINTS[name]}),
             )
         field = self.fields[TIMELINE_FIELD]
         assert isinstance(field, forms.TypedMultipleChoiceField)
         field.choices = [(number, str(number)) for number in numbers]
+
+    def clean(self) -> None:
+        """Replace `base` with its content."""
+        number = self.cleaned_data.get("based_on")
+        if number and (revision := self.postmortem.revisions.filter(number=number).first()):
+            self.cleaned_data["base"] = get_content(revision)
+            self.set_base(json.dumps(self.cleaned_data["base"]))
+            return
+        try:
+            self.cleaned_data["base"] = asdict(BASE_JSON.validate_json(self.cleaned_data.get("base", "")))
+        except ValidationError:
+            raise forms.ValidationError("This form is out of date. Copy your text and open the editor again.") from None
 
     @property
     def text_fields(self) -> list[forms.BoundField]:
@@ -65,6 +97,17 @@ class RevisionForm(MergingForm):
     def selected_events(self) -> set[str]:
         """The sequence numbers of the selected events, as strings."""
         return {str(number) for number in self[TIMELINE_FIELD].value() or []}
+
+
+class ReviewRequestForm(forms.Form):
+    def __init__(self, data: QueryDict | None, *, postmortem: Postmortem) -> None:
+        super().__init__(data)
+        self.candidates = get_candidates(postmortem)
+        self.fields["reviewer"] = forms.ModelChoiceField(
+            self.candidates,
+            empty_label=None if len(self.candidates) == 1 else "Select a user",
+            help_text="They are notified. Anyone else with access can also review it, except its author.",
+        )
 
 
 class PublicVersionForm(forms.Form):

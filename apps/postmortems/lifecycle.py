@@ -18,7 +18,7 @@ from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.postmortems import events, timeline_selection
+from apps.postmortems import charts, events, timeline_selection
 from apps.postmortems.document import render_metrics_table
 from apps.postmortems.draft import build_initial_content
 from apps.postmortems.history import IncidentHistory
@@ -51,6 +51,7 @@ def start(incident: Incident, *, by: Person) -> Postmortem:
     postmortem = Postmortem.objects.create(organisation_id=incident.organisation_id, incident=incident)
     content = build_initial_content(incident)
     _create_revision(postmortem, 1, by, content, generated_fields=list(content))
+    charts.archive_error_rates(incident)
     record_event(events.STARTED, postmortem, by=by, incident=incident)
     return postmortem
 
@@ -87,28 +88,29 @@ def revise(
 
     An out-of-date postmortem gets a new revision even without edits, and its unedited fields are generated again.
     """
-    postmortem = _lock(postmortem)
+    postmortem = lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
-    cleaned = _clean_changes(postmortem, changes)
+    cleaned = clean_changes(postmortem, changes)
     latest = postmortem.latest_revision
     base = postmortem.revisions.filter(number=based_on).first()
     if base is None:
         raise InvalidInputError("Post-mortem revision not found.", field="based_on")
 
-    content = _merge_changes(base, latest, cleaned, Merger(choices or {}), by)
+    content = merge_changes(base, latest, cleaned, Merger(choices or {}), by)
     changed_fields = [name for name, value in get_content(latest).items() if value != content[name]]
     needs_refresh = is_out_of_date(postmortem)
     if not changed_fields and not needs_refresh:
         return latest
     if expected_state and postmortem.state not in (expected_state, PostmortemState.DRAFT):
         raise ApplicationError(
-            f"The post-mortem was {postmortem.state} while you were editing. Nothing was saved. Save again to return "
-            "it to draft.",
+            f"The post-mortem was {postmortem.state} while you were editing. No revision was created. Try again to "
+            "return it to draft.",
             state=postmortem.state,
         )
 
     generated_fields = [name for name in _list_generated_fields(latest) if name not in changed_fields]
     if needs_refresh:
+        charts.archive_error_rates(postmortem.incident)
         draft = build_initial_content(postmortem.incident)
         content |= {name: draft[name] for name in generated_fields}
     revision = _create_revision(postmortem, latest.number + 1, by, content, generated_fields=generated_fields)
@@ -134,24 +136,30 @@ def _list_generated_fields(revision: PostmortemRevision) -> list[str]:
     return [name for name, value in get_content(revision).items() if value == first_draft[name]]
 
 
-def _merge_changes(
+def merge_changes(
     base: PostmortemRevision, latest: PostmortemRevision, changes: Mapping[str, Any], merger: Merger, by: Person
 ) -> dict[str, object]:
     """Return the content of `latest` with the user's changes to `base`. Raises `EditConflictError`."""
-    local = get_content(base) | dict(changes)
-    content = {
-        name: merger.merge(getattr(base, name), local[name], getattr(latest, name), (name,)) for name in SECTION_TITLES
-    }
+    content = merge_content(get_content(base), changes, get_content(latest), merger)
     if merger.conflicts:
-        rows = [_describe_conflict(conflict, latest, by) for conflict in merger.conflicts]
+        rows = [describe_conflict(conflict, latest, by) for conflict in merger.conflicts]
         remote = {conflict.path[0]: conflict.remote for conflict in merger.conflicts}
         raise EditConflictError(rows, number=latest.number, theirs=remote)
-    base_events, our_events = set(base.event_seqs), set(changes.get(TIMELINE_FIELD, base.event_seqs))
-    merged_events = (set(latest.event_seqs) - (base_events - our_events)) | (our_events - base_events)
-    return content | {TIMELINE_FIELD: _clean_event_numbers(latest.postmortem, list(merged_events))}
+    return content | {TIMELINE_FIELD: _clean_event_numbers(latest.postmortem, content[TIMELINE_FIELD])}
 
 
-def _describe_conflict(conflict: Conflict, latest: PostmortemRevision, viewer: Person) -> ConflictRow:
+def merge_content(
+    base: Mapping[str, Any], changes: Mapping[str, Any], remote: Mapping[str, Any], merger: Merger
+) -> dict[str, Any]:
+    """Return `remote` with the user's changes to `base`. Conflicts are collected in `merger`."""
+    local = {**base, **changes}
+    content = {name: merger.merge(base[name], local[name], remote[name], (name,)) for name in SECTION_TITLES}
+    base_events, our_events = set(base[TIMELINE_FIELD]), set(local[TIMELINE_FIELD])
+    merged_events = (set(remote[TIMELINE_FIELD]) - (base_events - our_events)) | (our_events - base_events)
+    return content | {TIMELINE_FIELD: sorted(merged_events)}
+
+
+def describe_conflict(conflict: Conflict, latest: PostmortemRevision, viewer: Person) -> ConflictRow:
     """Attribute their text to the revision that introduced it, which may be older than `latest`."""
     name = str(conflict.path[0])
     row = ConflictRow(
@@ -169,19 +177,20 @@ def _return_to_draft(postmortem: Postmortem) -> None:
     if postmortem.state != PostmortemState.DRAFT:
         transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer = None
+    postmortem.requested_reviewer = None
     postmortem.reviewed_at = None
     postmortem.published_at = None
-    postmortem.save(update_fields=["state", "reviewer", "reviewed_at", "published_at"])
+    postmortem.save(update_fields=["state", "reviewer", "requested_reviewer", "reviewed_at", "published_at"])
 
 
 @transaction.atomic
 def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     """Approve and freeze revision `number`. Raises `ForbiddenError` or `ApplicationError`."""
-    postmortem = _lock(postmortem)
+    postmortem = lock(postmortem)
     latest = postmortem.latest_revision
     may_review(by, postmortem.incident, latest).raise_if_denied()
     _require_latest(latest, number)
-    _require_current_facts(postmortem)
+    require_current_facts(postmortem)
     transition(postmortem, PostmortemState.REVIEWED)
     _create_snapshot(postmortem.incident, latest)
     postmortem.reviewer = by
@@ -194,10 +203,10 @@ def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
 @transaction.atomic
 def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     """Publish the postmortem internally. Raises `ForbiddenError`, or `ApplicationError` if it needs a review."""
-    postmortem = _lock(postmortem)
+    postmortem = lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
     _require_latest(postmortem.latest_revision, number)
-    _require_current_facts(postmortem)
+    require_current_facts(postmortem)
     if postmortem.state == PostmortemState.DRAFT and may_self_approve(by):
         postmortem = review(postmortem, by=by, number=number)
     transition(postmortem, PostmortemState.PUBLISHED)
@@ -207,7 +216,7 @@ def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     return postmortem
 
 
-def _require_current_facts(postmortem: Postmortem) -> None:
+def require_current_facts(postmortem: Postmortem) -> None:
     if is_out_of_date(postmortem):
         raise ApplicationError(
             "The incident has changed since this revision. Nothing was changed. Save a new revision and have it "
@@ -228,10 +237,11 @@ def _create_snapshot(incident: Incident, revision: PostmortemRevision) -> None:
         time_zone=get_organisation_time_zone(incident.organisation).key,
         metrics_table=render_metrics_table(incident),
         public_sections=build_public_sections(incident, revision),
+        charts=charts.CHARTS_JSON.dump_python(charts.build_charts(incident), mode="json"),
     )
 
 
-def _lock(postmortem: Postmortem) -> Postmortem:
+def lock(postmortem: Postmortem) -> Postmortem:
     """Lock and reload the postmortem. Its incident is locked too, so that a concurrent correction has to wait."""
     Incident.objects.select_for_update(no_key=True).get(pk=postmortem.incident_id)
     queryset = Postmortem.objects.select_for_update(of=("self",)).select_related("incident")
@@ -247,7 +257,7 @@ def _require_latest(latest: PostmortemRevision, number: int) -> None:
         )
 
 
-def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, object]:
+def clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, object]:
     cleaned: dict[str, object] = {
         name: clean_multiline_text(changes[name], name, limit=MAX_TEXT_LENGTH, required=False)
         for name in SECTION_TITLES

@@ -28,6 +28,7 @@ class Postmortem(OrganisationRow):
     state = models.CharField(max_length=12, choices=PostmortemState, default=PostmortemState.DRAFT)
     started_at = models.DateTimeField(auto_now_add=True, db_column="begun_at")
     reviewer = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    requested_reviewer = TenantForeignKey("accounts.Person", null=True, related_name="+")  # of the latest revision
     reviewed_at = models.DateTimeField(null=True)
     published_at = models.DateTimeField(null=True)
 
@@ -89,3 +90,23 @@ class ReviewSnapshot(OrganisationRow):
     time_zone = models.TextField()
     metrics_table = models.TextField()
     public_sections = models.JSONField()  # redacted Markdown by section name
+    charts = models.JSONField(null=True)  # a list of `EnvironmentChart`. Null if an earlier version stored the review
+
+
+class WorkingCopy(OrganisationRow):
+    """The autosaved edits to revision `base`, shared by all editors. Deleted when they become a revision."""
+
+    postmortem = TenantOneToOneField(Postmortem, related_name="+")
+    base = TenantForeignKey(PostmortemRevision, related_name="+")
+    edits = models.JSONField(default=dict)  # the content fields that differ from `base`
+    author_ids = models.JSONField(default=dict)  # who last edited each of them
+
+    class Meta:
+        db_table = "postmortems_wording_copy"  # erasing a user treats tables with this prefix as prose
+
+
+class ErrorRateArchive(OrganisationRow):
+    """An incident's downsampled error rates, which outlive the retention period of the samples."""
+
+    incident = TenantOneToOneField("incidents.Incident", related_name="+", on_delete=models.CASCADE)
+    series = models.JSONField()  # chart points by environment ID

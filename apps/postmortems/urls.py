@@ -16,6 +16,7 @@ urlpatterns = [
     path("incidents/<uuid:pk>/postmortem/public/", views.public_version, name="public_version"),
     path("incidents/<uuid:pk>/postmortem/meeting/", views.download_meeting, name="meeting"),
     path("incidents/<uuid:pk>/evidence/", views.export_evidence, name="export_evidence"),
+    path("incidents/<uuid:pk>/postmortem/review-request/", views.request_review, name="request_review"),
     path("incidents/<uuid:pk>/postmortem/review/", views.review_postmortem, name="review"),
     path("incidents/<uuid:pk>/postmortem/publication/", views.publish_postmortem, name="publish"),
     path("incidents/<uuid:pk>/postmortem/tasks/", views.create_task, name="create_task"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from itertools import chain
 from urllib.parse import urlencode
 from uuid import UUID
@@ -13,22 +14,33 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
-from apps.approvals.rules import may_self_approve
-from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_restore
+from apps.approvals.rules import may_self_approve, suggest_self_approval
+from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_autosave, is_restore, render_autosave
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.core.forms import add_form_error
+from apps.core.forms import add_form_error, capture_form_errors
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views import get_internal_incident
+from apps.incidents.views import get_internal_incident, render_incident_page
+from apps.metrics.report import get_incident_metrics
 from apps.people.audit_log import may_read_audit_log
 from apps.playbooks.printing import parse_document
-from apps.postmortems import evidence, follow_ups, lifecycle, staleness, timeline_selection
-from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, render_document
+from apps.postmortems import (
+    charts,
+    evidence,
+    follow_ups,
+    lifecycle,
+    review_requests,
+    staleness,
+    timeline_selection,
+    working_copy,
+)
+from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, filter_measurements, render_document
 from apps.postmortems.draft import list_reported_causes
 from apps.postmortems.forms import (
     MAX_REVISION_NUMBER,
     MeetingForm,
     PublicVersionForm,
+    ReviewRequestForm,
     RevisionForm,
     RevisionNumberForm,
     TaskForm,
@@ -37,6 +49,7 @@ from apps.postmortems.meeting import build_calendar_response, get_default_start
 from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.permissions import may_review, require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
+from apps.postmortems.states import PostmortemState
 from apps.timeline.entries import parse_int_param
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_history, record_download
@@ -83,49 +96,101 @@ def create_postmortem(request: Request, pk: UUID) -> HttpResponse:
 
 @require_http_methods(["GET", "POST"])
 def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
-    """Edit the postmortem. A rejected form keeps its base revision, so that a retry reverts no one's changes."""
+    """Edit the working copy. A rejected form keeps its base, so that a retry reverts no one's changes."""
     incident = _get_incident(request, pk)
     may_lead(request.person, incident).raise_if_denied()
     postmortem = _get_postmortem(incident)
-    selected = set(chain.from_iterable(postmortem.revisions.values_list("event_seqs", flat=True)))
+    content = working_copy.get_content(postmortem)
+    selected = set(chain(content[lifecycle.TIMELINE_FIELD], *postmortem.revisions.values_list("event_seqs", flat=True)))
     events = timeline_selection.list_candidates(incident, selected)  # saving would deselect an unlisted event
     event_numbers = [event.seq or 0 for event in events]  # the form selects timeline events by audit log position
-    form = RevisionForm(request.POST or None, revision=postmortem.latest_revision, numbers=event_numbers)
-    if form.is_valid() and not is_restore(request):
+    form = RevisionForm(request.POST or None, postmortem=postmortem, content=content, numbers=event_numbers)
+    is_outdated = False
+    if form.is_valid() and request.POST.get("operation") != "discard":
         try:
-            lifecycle.revise(
-                postmortem,
-                by=request.person,
-                based_on=form.cleaned_data["based_on"],
-                changes=form.cleaned_data,
-                choices=form.choices,
-                expected_state=form.cleaned_data["state"],
+            changes = lifecycle.clean_changes(postmortem, form.cleaned_data)
+            content = working_copy.save(
+                postmortem, by=request.person, base=form.cleaned_data["base"], changes=changes, choices=form.choices
             )
         except EditConflictError as error:
             form.conflicts = error.conflicts
         except ApplicationError as error:
             add_form_error(form, error)
         else:
-            confirm_explicit_save(request, "Post-mortem saved.")
-            return redirect("postmortems:postmortem", pk)
+            form.set_base(json.dumps(changes))
+            is_outdated = content != changes
+    if is_autosave(request):
+        return render_autosave(request, form, url=request.path, is_outdated=is_outdated)
+    if form.is_valid() and not form.conflicts:
+        try:
+            return redirect(_apply_operation(request, postmortem, form), pk)
+        except ApplicationError as error:  # the input is already in the working copy
+            messages.error(request, error.message)
+            return redirect("postmortems:edit", pk)
     context = {
         "incident": incident,
         "postmortem": postmortem,
         "form": form,
-        "is_restored": is_restore(request),
         "events": events,
-        "missing_causes": _list_missing_causes(incident, postmortem),
+        "charts": charts.build_charts(incident),
+        "measurements": filter_measurements(get_incident_metrics(incident)),
+        "tasks": follow_ups.list_tasks(incident),
+        "may_self_approve": may_self_approve(request.person),
+        "missing_causes": _list_missing_causes(incident, content["causes"]),
         "changes": staleness.list_changes(incident, postmortem.latest_revision),
     }
     return render(request, "postmortems/edit.html", context, status=form.http_status)
 
 
-def _list_missing_causes(incident: Incident, postmortem: Postmortem) -> list[str]:
+def _apply_operation(request: Request, postmortem: Postmortem, form: RevisionForm) -> str:
+    """Do what the editor's button asks for, and return the URL name of the next page."""
+    operation = request.POST.get("operation")
+    if operation == "discard":
+        working_copy.discard(postmortem, by=request.person, expected_content=form.cleaned_data["base"])
+        messages.success(request, "Edits discarded.")
+        return "postmortems:postmortem"
+    if operation not in ("revise", "request_review", "publish"):
+        confirm_explicit_save(request, "Draft saved.")
+        return "postmortems:edit"
+
+    if operation == "publish":  # a new revision would regenerate text that the user has not read
+        lifecycle.require_current_facts(postmortem)
+    revision = working_copy.commit(postmortem, by=request.person, expected_state=form.cleaned_data["state"])
+    if operation == "request_review":
+        return "postmortems:request_review"
+    postmortem.refresh_from_db(fields=["state"])
+    if operation == "publish" and postmortem.state != PostmortemState.PUBLISHED:
+        lifecycle.publish(postmortem, by=request.person, number=revision.number)
+        messages.success(request, "Post-mortem published.")
+    else:
+        messages.success(request, f"Saved as revision {revision.number}.")
+    return "postmortems:postmortem"
+
+
+@require_http_methods(["GET", "POST"])
+def request_review(request: Request, pk: UUID) -> HttpResponse:
+    """Select who is asked to review the latest revision."""
+    incident = _get_incident(request, pk)
+    may_lead(request.person, incident).raise_if_denied()
+    postmortem = _get_postmortem(incident)
+    if postmortem.state != PostmortemState.DRAFT:
+        messages.info(request, f"This revision is already {postmortem.state}.")
+        return redirect("postmortems:postmortem", pk)
+    form = ReviewRequestForm(request.POST or None, postmortem=postmortem)
+    if form.is_valid():
+        with capture_form_errors(form):
+            review_requests.request_review(postmortem, by=request.person, reviewer=form.cleaned_data["reviewer"])
+            return redirect("postmortems:postmortem", pk)
+    context = {"form": form, "self_approval_advice": suggest_self_approval(request.person)}
+    return render_incident_page(request, "postmortems/request_review.html", incident, context)
+
+
+def _list_missing_causes(incident: Incident, causes_text: str) -> list[str]:
     """Return the reported root causes whose first line is not yet in the post-mortem."""
     missing_causes = []
     for cause in list_reported_causes(incident):
         first_line, _, _ = cause.partition("\n")
-        if first_line not in postmortem.latest_revision.causes:
+        if first_line not in causes_text:
             missing_causes.append(cause)
     return missing_causes
 
@@ -230,6 +295,8 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "changes": staleness.list_changes(incident, revision),
         "is_old_revision": revision.number != latest.number,
         "parts": parse_document(render_document(incident, revision)),
+        "charts": charts.get_charts(incident, revision),
+        "has_edits": working_copy.has_edits(postmortem),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
         "task_form": _build_task_form(request, incident, None),

@@ -34,8 +34,8 @@
     if (isUnsaved()) {
       const json = JSON.stringify({ at: Date.now(), url: form.getAttribute("action"), isExplicit, unanswered, entries: getEntries() });
       isStored = withStorage(() => localStorage.setItem(storageKey, json)) !== null;
-      if (isExplicit) history.scrollRestoration = "manual"; // a reload must not scroll past the offer to restore
     } else removeStored(storageKey);
+    history.scrollRestoration = isUnsaved() ? "manual" : "auto"; // a reload must not scroll past the offer to restore
     const state = isUnsaved() ? describeUnsaved() : "";
     if (isExplicit && stateRegion.textContent !== state) showState(state);
   }
@@ -118,7 +118,7 @@
     addButton("Discard changes", () => (removeStored(key), banner.remove()));
     if (form.closest("dialog")) document.querySelector(".messages").append(banner);
     else form.before(banner);
-    if (isExplicit) banner.scrollIntoView({ block: "center" });
+    banner.scrollIntoView({ block: "center" });
   }
 
   // Only the answer to the submission proves that it arrived: not a reload, a typed URL or the page after a sign-in.

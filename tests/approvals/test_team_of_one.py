@@ -34,6 +34,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.detection.support.automatic_rollback import poll_watch_now
 from tests.detection.support.failed_verification import add_person, fail
 from tests.drills.unattended.conftest import scenario as drill_scenario
+from tests.editor_pages import EditorPage
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.releases.support.redeploy import request_redeploy
@@ -267,3 +268,12 @@ def test_automatic_update_is_withheld_only_with_a_colleague(owner, environment, 
     post_resolution(incidents.resolve(incident, by=SYSTEM))
 
     assert Update.objects.filter(is_automatic=True).exists() == is_posted
+
+
+def test_postmortem_is_published_from_its_editor(owner, environment):
+    incident = IncidentFactory(environment=environment, by=owner)
+    postmortem = postmortems.start(incidents.resolve(incident, by=owner), by=owner)
+    page = EditorPage(sign_in(owner), f"{postmortem.get_absolute_url()}edit/")
+    page.fill({"causes": "The key"}).press(operation="publish")
+    postmortem.refresh_from_db()
+    assert (postmortem.state, postmortem.latest_revision.causes) == ("published", "The key")

@@ -237,7 +237,7 @@ def test_postmortem_and_evidence_include_the_rollback_of_a_duplicate(scenario):
     revision = postmortems.start(survivor, by=scenario.rae).latest_revision
     assert rollback.reference in revision.summary
     archive = ZipFile(BytesIO(evidence.build_response(survivor).content))
-    for metric in ("Time to decide", "Rollback duration", "Rollback success rate"):
+    for metric in ("Time to decide", "Rollback duration"):
         assert re.search(rf"\| {metric} \|[^|]*\d", archive.read("postmortem.md").decode())
     assert f"changes/{rollback.reference}/plan.json" in archive.namelist()
     assert any(name.endswith("a.txt") for name in archive.namelist())

@@ -117,7 +117,7 @@ def test_new_revision_updates_generated_text_and_keeps_edits(incident, ian, publ
     url = f"{publish().get_absolute_url()}edit/"
     reviewed_text = render_both_versions(2)
     correct_start(incident, ian)
-    assert EditorPage(browser_for(ian), url).press() == 200
+    assert EditorPage(browser_for(ian), url).press(operation="revise") == 200
 
     postmortem = publish()
     assert not staleness.is_out_of_date(postmortem)

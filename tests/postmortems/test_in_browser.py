@@ -4,7 +4,7 @@ import pytest
 from django.contrib.sessions.models import Session
 from playwright.sync_api import expect
 
-from apps.postmortems import follow_ups, lifecycle
+from apps.postmortems import follow_ups, lifecycle, working_copy
 from tests.accounts.browser import sign_in_with_password
 from tests.playbooks.support.in_browser import base_url, browser, sign_in
 
@@ -34,67 +34,49 @@ def submit(page, name):
 def restore(page):
     expect(page.get_by_role("button", name="Restore changes")).to_be_in_viewport()
     submit(page, "Restore changes")
-    expect(page.get_by_label("Root cause")).to_have_value(CAUSE)
+    expect(page.get_by_role("textbox", name="Root cause")).to_have_value(CAUSE)
 
 
 def count_stored_drafts(page):
     return page.evaluate("localStorage.length")
 
 
-def test_text_restored_after_a_reload_is_merged_with_newer_edits(page, postmortem, tom):
+def type_offline(page):
+    page.route("**/edit/", lambda route: route.abort())
     page.get_by_label("Root cause").fill(CAUSE)
+    expect(page.locator("#save-state")).to_contain_text("Not saved")
+    page.unroute("**/edit/")
+
+
+def test_text_typed_offline_is_merged_with_newer_edits_after_a_reload(page, postmortem, tom):
     lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "Nobody looked", "summary": "Links failed"})
+    type_offline(page)
     page.reload()
     restore(page)
-    page.reload()
-    assert count_stored_drafts(page) == 1
-
-    submit(page, "Save post-mortem")
     expect(page.locator(".conflict")).to_contain_text("Tom Lead Nobody looked")
-    assert postmortem.latest_revision.number == 2
     submit(page, "Keep mine")
+    submit(page, "Request review")
     assert (postmortem.latest_revision.causes, postmortem.latest_revision.summary) == (CAUSE, "Links failed")
     assert count_stored_drafts(page) == 0
 
 
-def test_text_survives_saving_with_an_expired_sign_in(page, postmortem, ian):
-    page.get_by_label("Root cause").fill(CAUSE)
+def test_text_survives_an_expired_sign_in(page, postmortem, ian):
     Session.objects.all().delete()
-    submit(page, "Save post-mortem")
+    page.get_by_label("Root cause").fill(CAUSE)
+    with page.expect_event("load"):
+        page.get_by_role("link", name="Sign in again").click()
     sign_in_with_password(page, ian.email, page.url)
     restore(page)
-    submit(page, "Save post-mortem")
-    assert postmortem.latest_revision.causes == CAUSE
-
-
-def test_text_survives_saving_without_a_connection(page, postmortem):
-    editor_url = page.url
-    page.context.set_offline(True)
-    page.get_by_label("Root cause").fill(CAUSE)
-    submit(page, "Save post-mortem")
-    page.context.set_offline(False)
-    page.goto(editor_url)
-    restore(page)
-    submit(page, "Save post-mortem")
-    assert postmortem.latest_revision.causes == CAUSE
-
-
-def test_text_is_kept_until_a_save_is_confirmed_or_the_user_discards_it(page):
-    editor_url = page.url
-    page.get_by_label("Root cause").fill(CAUSE)
-    page.route(editor_url, lambda route: route.fulfill(status=302, headers={"Location": "/profile/"}), times=1)
-    submit(page, "Save post-mortem")
-    page.goto(editor_url)
-    page.get_by_role("button", name="Discard changes").click()
-    assert count_stored_drafts(page) == 0
+    assert working_copy.get_content(postmortem)["causes"] == CAUSE
 
 
 def test_full_storage_is_reported_and_does_not_prevent_saving(page, postmortem):
     page.evaluate("() => { Storage.prototype.setItem = () => { throw new DOMException('', 'QuotaExceededError'); }; }")
-    page.get_by_label("Root cause").fill(CAUSE)
+    type_offline(page)
     expect(page.locator("#save-state")).to_contain_text("This browser cannot keep your text")
-    submit(page, "Save post-mortem")
-    assert postmortem.latest_revision.causes == CAUSE
+    page.get_by_label("Impact", exact=True).fill("Agencies")
+    expect(page.locator("#save-state")).to_have_text("Saved")
+    assert working_copy.get_content(postmortem)["causes"] == CAUSE
 
 
 def test_action_item_survives_a_reload_unless_it_was_cancelled(page, postmortem, incident, tom, monkeypatch):

@@ -5,7 +5,10 @@ from __future__ import annotations
 import pytest
 
 from apps.core.clock import database_now
+from apps.notifications.models import Notification
+from apps.postmortems import lifecycle
 from apps.postmortems.models import Postmortem
+from apps.timeline.consumers import consume_events
 from tests.editor_pages import EditorPage
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -18,7 +21,9 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     assert "Start post-mortem" in browser.get(url).content.decode()
     # Ian drafts and edits it.
     assert browser.post(f"{url}new/").url == f"{url}edit/"
-    EditorPage(browser, f"{url}edit/").fill({"causes": "## Why\n\n- The key <b>was</b> changed"}).press()
+    EditorPage(browser, f"{url}edit/").fill({"causes": "## Why\n\n- The key <b>was</b> changed"}).press(
+        operation="revise"
+    )
     html = browser.get(url).content.decode()
     assert "The key &lt;b&gt;was&lt;/b&gt; changed" in html
     assert "You cannot review your own revision" in html
@@ -61,3 +66,16 @@ def test_api_publishes_postmortem_and_adds_action_item(api_client_for, incident,
 
     action_item = author.post(f"{url}/tasks", {"text": "Check it"}).json()
     assert (action_item["text"], action_item["due_at"]) == ("Check it", None)
+
+
+def test_requested_reviewer_is_notified_once_and_can_review(browser_for, incident, ian, tom, stella, mallory):
+    url = lifecycle.start(incident, by=ian).get_absolute_url()
+    page = EditorPage(browser_for(ian), f"{url}edit/").fill({"causes": "The key"})
+    page.press(operation="request_review")
+    for person, status in ((ian, 422), (stella, 422), (mallory, 422), (tom, 302), (tom, 302)):
+        assert page.client.post(page.url, {"reviewer": person.pk}).status_code == status
+    consume_events()
+    assert Notification.objects.get(subject__startswith="Review requested").person == tom
+    reviewer_page = browser_for(tom).get(url).text
+    assert "The key" in reviewer_page
+    assert "Mark as reviewed" in reviewer_page

@@ -845,6 +845,7 @@ LEARNING = {
     "postmortems:export_evidence": INTERNAL_ONLY,
     "postmortems:create": requires(DECLARE),
     "postmortems:edit": requires(DECLARE),
+    "postmortems:request_review": requires(DECLARE),
     "postmortems:review": requires(DECLARE, body=REVISION_BODY),
     "postmortems:publish": requires(DECLARE, body=REVISION_BODY),
     "postmortems:create_task": requires(DECLARE, body={"text": "Watch the disk"}),

@@ -1,0 +1,67 @@
+"""A post-mortem's charts outlive the samples, and its figures describe one incident."""
+
+from datetime import timedelta
+
+import pytest
+
+from apps.accounts.permissions import Visibility
+from apps.health.models import ProbeRound
+from apps.incidents import lifecycle as incidents
+from apps.incidents.impact import copy_for_viewer
+from apps.incidents.lifecycle import merging
+from apps.incidents.models import Incident
+from apps.metrics.definitions import METRICS
+from apps.postmortems import charts, lifecycle
+from apps.postmortems.document import render_metrics_table
+from apps.postmortems.draft import ADVERSE_OUTCOMES
+from apps.timeline.consumers import consume_events
+from tests.deployments.factories import EnvironmentFactory
+from tests.incidents.factories import IncidentFactory
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+
+def add_samples(environment, started_at):
+    ProbeRound.objects.bulk_create(
+        ProbeRound(
+            organisation_id=environment.organisation_id,
+            environment=environment,
+            at=started_at + timedelta(seconds=seconds),
+            requests=10,
+            failures=4 if 0 <= seconds < 400 else 0,
+        )
+        for seconds in range(-300, 530, 10)
+    )
+
+
+def test_chart_is_published_internally_after_the_samples_are_deleted(incident, environment, ian, tom, browser_for):
+    add_samples(environment, incident.started_at)
+    consume_events()
+    ProbeRound.objects.all().delete()
+    postmortem = lifecycle.start(incident, by=ian)
+    lifecycle.publish(lifecycle.review(postmortem, by=tom, number=1), by=tom, number=1)
+    browser = browser_for(ian)
+    response = browser.get(postmortem.get_absolute_url())
+    assert [chart.peak for chart in response.context["charts"]] == [40]
+    assert "data-error-chart" in response.text
+    assert "data-error-chart" not in browser.get(f"{postmortem.get_absolute_url()}public/").text
+
+
+def test_merged_environment_has_a_chart_for_viewers_with_access(incident, environment, ian, tom):
+    other = EnvironmentFactory(service=environment.service, name="europe")
+    add_samples(other, incident.started_at)
+    duplicate = incidents.resolve(IncidentFactory(environment=other, by=ian), by=ian, anyway=True)
+    consume_events()
+    ProbeRound.objects.all().delete()
+    merging.merge(duplicate, incident, by=ian)
+    survivor = Incident.objects.get(pk=incident.pk)
+    revision = lifecycle.review(lifecycle.start(survivor, by=ian), by=tom, number=1).latest_revision
+    assert [chart.environment_id for chart in charts.get_charts(survivor, revision)] == [other.pk]
+    restricted = copy_for_viewer(survivor, Visibility(environments=frozenset({environment.pk})))
+    assert charts.get_charts(restricted, revision) == []
+
+
+def test_rates_and_missing_values_are_left_out(incident):
+    rows = render_metrics_table(incident).splitlines()[2:]
+    assert [row.split("|")[1].strip() for row in rows] == ["Time to detect", "Time to close", "Affected users"]
+    assert set(ADVERSE_OUTCOMES) == {metric.name for metric in METRICS if metric.is_ratio}
