@@ -185,6 +185,8 @@ def _judge_chain(environment: Environment, url: str, check: Mapping[str, Any], c
     message = f"{chain.subject} {'; '.join(failures) or status_text} ({milliseconds} ms)."
     if len(chain.hops) > 1:
         readings.insert(0, ("done", f"redirected to {chain.format_url(chain.final.url)}"))
+    first_state, first_text = readings[0]
+    readings[0] = (first_state, f"{chain.format_url(url)} {first_text}")  # the other lines continue this one
     if chain.responder is Responder.CACHE and not result.is_counted:
         # Visitors get this response too, and refusing it would fail every rollback of a site behind a CDN.
         note = "The response came from a cache, so it may not be from this release."

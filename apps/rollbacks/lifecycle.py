@@ -306,14 +306,16 @@ def lock_with_approval_request(rollback: Rollback) -> Rollback:
     return rollback
 
 
-def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
+def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str | None) -> Step:
     """Lock the rollback for an operator decision and return the step at `position`. Its `rollback` is the locked run.
 
     Raises `ForbiddenError`, `InvalidInputError` if the reason is empty, or `NotFoundError` for an unknown step.
+    `reason` is None for an action that needs none.
     """
     rollback = lock(rollback)
     permissions.may_operate(by, rollback).raise_if_denied()
-    clean_reason(reason)  # only validates
+    if reason is not None:
+        clean_reason(reason)  # only validates
     step = rollback.steps.filter(position=position).first()
     if step is None:
         raise NotFoundError("Step not found.")

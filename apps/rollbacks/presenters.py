@@ -12,6 +12,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.interventions.open_step import OpenStep, find_open_step
 from apps.rollbacks.models import Finding, Rollback, Step
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.outcomes.effects import get_effects
@@ -68,6 +69,14 @@ class LoadedRun:
     def active_toggles(self) -> list[ActiveToggle]:
         """What the run has turned on and not off yet, such as a maintenance page."""
         return list_active_toggles(self.rollback, self.plan, self.steps)
+
+    @cached_property
+    def open_step(self) -> OpenStep | None:
+        return find_open_step(self.rollback, self.steps, self.active_toggles)
+
+    @property
+    def awaits_manual_step(self) -> bool:
+        return self.open_step is not None and self.open_step.is_manual
 
     @property
     def is_stale(self) -> bool:

@@ -158,6 +158,7 @@ class FailureOption(TypedDict):
 class FailureSummary(TypedDict):
     lines: list[str]
     options: list[FailureOption]
+    manual_procedure: NotRequired[str]
     connection_url: str | None
     html_url: str
 

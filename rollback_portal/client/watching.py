@@ -162,6 +162,10 @@ def list_instruction_lines(run: Rollback) -> list[str]:
             if expected_result := step.get("expected_result"):
                 lines.append(f"Expected result: {expected_result}")
             return [sanitise(line) for line in lines if line]
+    failure = run.get("failure_summary")
+    if failure and (procedure := failure.get("manual_procedure")):
+        lines = [f"To perform the stopped step of {run['reference']} manually:", *procedure.splitlines()]
+        return [sanitise(line) for line in lines if line]
     return []
 
 

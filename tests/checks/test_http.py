@@ -12,7 +12,7 @@ def test_path_is_checked_relative_to_public_url(environment):
     assert (result.ok, result.status) == (True, 200)
     assert result.message.startswith("/site/motion-mavericks/projects/demo returned 200 (")
     # Each reading is (state, text) for one assertion.
-    assert result.readings == (("done", "returned 200"),)
+    assert result.readings == (("done", "/site/motion-mavericks/projects/demo returned 200"),)
 
 
 def test_failure_reports_expected_and_actual_status(environment):

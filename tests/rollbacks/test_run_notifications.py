@@ -45,7 +45,7 @@ def list_chat_messages(key_prefix: str) -> list[str]:
 def test_waiting_run_shows_the_manual_instructions(scenario: Scenario) -> None:
     rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     html = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Compare the newest rows." in html.partition('data-failure="manual"')[2].partition("</section>")[0]
+    assert "Compare the newest rows." in html.partition('data-open-step="manual"')[2].partition("</section>")[0]
 
 
 def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario) -> None:
@@ -58,7 +58,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     first_message = list_chat_messages("stopped:")[0]
     assert "“maintenance” is on. Visitors will see the maintenance page until the run continues." in first_message
     assert "Step 2 must be done manually: Look at the data" in first_message
-    assert f"/rollbacks/{rollback.pk}/steps/2/" in first_message
+    assert f"/rollbacks/{rollback.pk}/#step-2" in first_message
     assert Notification.objects.filter(connection__provider="pagerduty").count() == 1, (
         "the paging provider repeats its own alerts"
     )

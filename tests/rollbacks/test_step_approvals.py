@@ -73,7 +73,7 @@ def test_run_waits_at_step_and_continues_once_approved(scenario: Scenario, tess:
     for person in (tess, scenario.rae):
         html = sign_in(person).get(scenario.incident.get_absolute_url()).text
         first_panel = html.partition('id="decision"')[2].partition('id="warnings"')[0]
-        assert str(approval_request.pk) in first_panel
+        assert "#step-2" in first_panel
     vote(approval_request, tess)
     rollback = scenario.run(rollback)
     assert rollback.state == "succeeded"

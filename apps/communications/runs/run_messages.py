@@ -71,7 +71,7 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
     lines += [line for line in failure.lines if line]
     if failure.connection_url:
         lines.append(f"Connection: {settings.BASE_URL}{failure.connection_url}")
-    if available_options:
+    if available_options and not failure.is_planned:
         lines.append(f"Options: {', '.join(available_options)}")
     if run.is_still_worse:
         lines += describe_effectiveness(run)

@@ -47,7 +47,7 @@ SENTENCES = {
     "rollback.proposed": Sentence("proposed “{title}”"),
     "rollback.cancellation_asked": Sentence("cancelled “{title}”", "{reason}"),
     "rollback.resumed": Sentence("resumed “{title}”", "{reason}"),
-    "rollback.person_needed": Sentence("“{title}” stopped and needs a decision", "{reason}"),
+    "rollback.person_needed": Sentence("“{title}” is waiting for a responder", "{reason}"),
     "rollback.proof_failed": Sentence("The follow-up checks “{stage}” failed after “{title}”", "{message}"),
     "rollback_group.proposed": Sentence("proposed “{title}”"),
     "rollback_group.cancel_requested": Sentence("cancelled “{title}”", "{reason}"),

@@ -20,6 +20,7 @@ from apps.rollbacks.api.schemas.steps import (
     StepRunnerJob,
 )
 from apps.rollbacks.interventions import diagnosis, requests, results
+from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options, needs_decision
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import load_plan
@@ -47,13 +48,16 @@ def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
     rollback = find_internal_rollback(request, id)
     step = _get_step(rollback, position)
     choices = [] if request.person is None else list_options(rollback, step, request.person, in_browser=False)
-    jobs = load_step_jobs(load_plan(rollback), [step]).get(step.position)
+    plan = load_plan(rollback)
+    manual_fallback = get_manual_fallback(rollback, step, request.person) if request.person else ""
+    jobs = load_step_jobs(plan, [step]).get(step.position)
     return StepDiagnosisResponse(
         position=step.position,
         state=StepState(step.state),
         needs_operator=needs_decision(rollback, step),
         findings=[StepFinding.model_validate(finding) for finding in diagnosis.list_findings(rollback, step)],
         readings=[StepReading.model_validate(reading) for reading in diagnosis.list_stored_readings(rollback, step)],
+        instructions=plan["steps"][step.position - 1].get("instructions", manual_fallback),
         choices=[StepOperatorOption.model_validate(choice) for choice in choices],
         runner_jobs=[StepRunnerJob.from_summary(summary) for summary in jobs.summaries] if jobs else [],
     )
@@ -125,6 +129,7 @@ def mark_step_done(
 ) -> Callable[[], Status[RollbackResponse]]:
     """`approval` is the request that a second user must approve. A manual step needs no second approver.
 
+    A manual step needs no `reason`, and needs `evidence` only if it has `requires_evidence`.
     The provider's current state is stored with the evidence.
     """
     rollback = find_rollback_for_write(request, id)

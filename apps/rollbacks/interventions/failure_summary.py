@@ -120,7 +120,14 @@ class FailureSummary:
         return group_attempts(self.step.attempts.all())
 
     @property
+    def is_planned(self) -> bool:
+        """Whether the run has only reached a manual step."""
+        return self.kind == StopKind.MANUAL
+
+    @property
     def step_url(self) -> str:
+        if self.is_planned:
+            return self.step.get_absolute_url()
         return reverse("rollbacks:decision", args=[self.step.rollback_id, self.step.position])
 
     @property
@@ -146,6 +153,8 @@ class FailureSummary:
     @property
     def lines(self) -> list[str]:
         """The summary as plain text."""
+        if self.is_planned:
+            return [self.headline]
         sentences = [text for text in (self.headline, self.cancellation, self.error, self.advice) if text]
         row_lines = [f"{row.label}: {row.text}" for row in self.rows]
         return sentences + row_lines

@@ -21,10 +21,12 @@ from apps.rollbacks.interventions.requests import evaluate_policy, preview_reque
 from apps.rollbacks.interventions.results import get_dependency_reason, is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary, format_ranges, summarise_outcomes
 from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, find_replacement
+from apps.rollbacks.planning.title import get_run_noun
 from apps.rollbacks.progress.pending_cleanup import (
     annotate_cleanup,
     get_required_cleanup,
@@ -82,7 +84,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None, *, in_br
     """Return what an operator can do about a step, disabled options last. Permissions are checked only for `person`."""
     denial_reason = _get_denial_reason(rollback, step, person)
     if is_in_hold_period(rollback, step):  # a check has passed and must keep passing for a while; offer to skip that
-        choices = [_build_skip_option(rollback, step, denial_reason)]
+        choices = [_build_end_early_option(rollback, step, denial_reason)]
     elif awaits_resume(rollback, step):  # the run has stopped here, and only needs to be resumed
         choices = _list_resume_options(rollback, step, denial_reason)
     elif is_approval_denied(step):
@@ -267,6 +269,15 @@ def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> St
     )
 
 
+def _build_end_early_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
+    return replace(
+        _build_skip_option(rollback, step, denial_reason),
+        title=f"End step {step.position} early",
+        short_title="End early",
+        text="Monitoring ends and the run continues. This changes the plan, so it needs the same approvals again.",
+    )
+
+
 def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     return [
         StepOption(
@@ -362,7 +373,7 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
     consequences = describe_cancellation(rows_with_cleanup, summarise_outcomes(steps))
     return StepOption(
         name="cancellation",
-        title="Cancel rollback",
+        title=f"Cancel {get_run_noun(get_planned_effects(rollback))}",
         text=f"{capfirst(consequences)} Follow-up checks will not run.",
         unavailable_reason=denial_reason,
         icon="ban",

@@ -112,12 +112,15 @@ def request_adoption(
 
     `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
     """
-    step = _lock_stuck_step(rollback, position, by, reason, StepState.RUNNING)  # a manual step waits as RUNNING
-    if not evidence.strip():
+    is_manual = rollback.steps.filter(position=position, kind="human").exists()
+    # A manual step waits as RUNNING. Completing it follows the plan, so it needs no reason.
+    step = _lock_stuck_step(rollback, position, by, None if is_manual else reason, StepState.RUNNING)
+    needs_evidence = not is_manual or load_planned_steps(step.rollback)[position].spec["evidence"]
+    if needs_evidence and not evidence.strip():
         raise InvalidInputError(
             "Enter evidence that the step completed, such as a link, a metric or an observation.", field="evidence"
         )
-    if step.kind == "human":
+    if is_manual:
         return _complete_manual_step(step.rollback, step, by, reason, evidence)
     details: RequestDetails = {"reason": reason, "evidence": evidence, "seen": list(observations)}
     return _request_approval(ADOPT_KIND, step, details, by=by)
@@ -198,7 +201,7 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
         by=by,
         position=step.position,
         name=step.name,
-        reason=as_sentence(reason),
+        reason=as_sentence(reason.strip() or evidence),
         evidence=evidence,
     )
     step_requests.withdraw(open_requests, by=by, reason=f"step {step.position} was completed")
@@ -206,7 +209,9 @@ def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: st
     return step
 
 
-def _lock_stuck_step(rollback: Rollback, position: int, by: Person, reason: str, *extra_states: StepState) -> Step:
+def _lock_stuck_step(
+    rollback: Rollback, position: int, by: Person, reason: str | None, *extra_states: StepState
+) -> Step:
     """Lock the run and return the step, which must be failed, unknown or in one of `extra_states`.
 
     Raises `ApplicationError` if an operator cannot act on the step now.
@@ -254,6 +259,8 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         raise ApplicationError(blocker, code="nobody_else")
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
     title = TITLE_BY_KIND[kind].format(position=step.position, name=step.name)
+    if kind == SKIP_KIND and results.is_early_end(step):
+        title = f"End step {step.position} early: {step.name}"
     approval_request = request_approval(
         organisation=rollback.organisation,
         kind=kind,

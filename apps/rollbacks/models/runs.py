@@ -314,6 +314,9 @@ class Step(OrganisationRow):
             models.CheckConstraint(condition=Q(state__in=sorted(StepState.values)), name="step_state_is_valid"),
         ]
 
+    def get_absolute_url(self) -> str:
+        return f"{reverse('rollbacks:detail', args=[self.rollback_id])}#step-{self.position}"
+
     @property
     def is_done(self) -> bool:
         """Whether the step succeeded or was skipped."""

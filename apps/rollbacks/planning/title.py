@@ -9,14 +9,28 @@ from datetime import tzinfo
 
 from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import Environment
+from apps.playbooks.definition import Operation
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.effect_types import WORDING
+from apps.rollbacks.planning.effect_types import WORDING, Effects
 from apps.rollbacks.planning.effects import derive_effects
 from apps.rollbacks.planning.plan_types import PlanDocument
 from rollback_portal.text import join_names, pluralise
 
 MAX_TITLE_LENGTH = 300  # of `ApprovalRequest.title`
 MAX_NAMED_ENVIRONMENTS = 6
+RUN_NOUNS = {
+    Operation.ROLL_BACK: "rollback",
+    Operation.ROLL_BACK_BACKEND: "rollback",
+    Operation.ROLL_BACK_CONFIGURATION: "rollback",
+    Operation.ROLL_FORWARD: "roll-forward",
+    Operation.RESTORE_DATA: "restore",
+    Operation.REVERT_CONFIGURATION: "revert",
+    Operation.REVERT_PULL_REQUEST: "revert",
+    Operation.SHIP_BUILD: "hotfix",
+    Operation.TURN_OFF_FLAGS: "flag change",
+    Operation.TURN_ON_FLAGS: "flag change",
+    Operation.CHANGE_FLAGS: "flag change",
+}
 
 
 @dataclass(frozen=True)
@@ -42,6 +56,12 @@ def build_run_title(rollback: Rollback, plan: PlanDocument) -> Title:
     return build_title(
         plan, rollback.revision.playbook.name, zone, f"{rollback.service.name} {rollback.environment.name}"
     )
+
+
+def get_run_noun(*plans: Effects) -> str:
+    """Return what a button calls a run, or several coordinated runs: "restore" in "Cancel restore"."""
+    nouns = {RUN_NOUNS.get(effects.primary.operation, "run") if effects.primary else "run" for effects in plans}
+    return nouns.pop() if len(nouns) == 1 else "run"
 
 
 def format_step_request_title(rollback: Rollback, text: str) -> str:

@@ -87,6 +87,10 @@ def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[st
     """Return the step's status icon ("mark"), with a custom label where the default one would mislead."""
     if step.state == StepState.PENDING and rollback.state in FINAL_STATES:
         return {"mark": step.state, "status_label": "Not finished" if has_run(step) else "Not run"}
+    if step.kind == "human" and step.state == StepState.RUNNING and rollback.state not in FINAL_STATES:
+        return {"mark": step.state, "status_label": "Manual step"}
+    if step.state == StepState.SKIPPED and step.hold_progress:
+        return {"mark": step.state, "status_label": "Ended early"}
     if is_marked_done(step):  # by an operator, so the portal has not verified it
         return {"mark": "unknown", "status_label": "Marked done"}
     # An action that waits for an operator has the state UNKNOWN. If its effect is known, show it as a failure instead.
@@ -175,24 +179,22 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
     }
 
     if in_progress:
-        row |= _build_hold_fields(rollback, step)
+        row |= _build_hold_fields(step)
     if is_highlighted:
         row |= _build_provider_link(rollback, spec)
     return {**row, **get_display_state(rollback, step, spec), **_build_outline(rollback, step, spec)}
 
 
-def _build_hold_fields(rollback: Rollback, step: Step) -> dict[str, object]:
-    """For a check that must keep passing for some time, return its progress and a link to end the wait early."""
+def _build_hold_fields(step: Step) -> dict[str, object]:
+    """For a check that must keep passing for some time, return its progress."""
     progress = hold_time.parse_progress(step.hold_progress)
     if not progress:
         return {}
-    end_early_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
     return {
         "holds": {
             "since": progress.passing_since,
             "until": progress.completes_at,
             "needed": progress.required,
-            "early": end_early_url,
         }
     }
 

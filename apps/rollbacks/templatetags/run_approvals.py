@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from django import template
+from django.urls import reverse
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
@@ -25,3 +28,17 @@ def find_run(approval_request: ApprovalRequest, request: Request) -> Rollback | 
     runs = Rollback.objects.visible_to(request.person)
     run = runs.filter(**{lookup: approval_request.subject_id}).first() if lookup else None
     return run if run and may(request.person, SEE_INTERNAL, run) else None
+
+
+@register.inclusion_tag("rollbacks/_step_approval.html")
+def step_approval(decision_context: dict[str, Any], request: Request) -> dict[str, object]:
+    """Render one of `StepControls.approvals`, isolated from the variables of the run's own approval."""
+    approval_request = decision_context["approval_request"]
+    return {
+        **decision_context,
+        "request": request,
+        "vote_url": reverse("approvals:create_vote", args=[approval_request.pk]),
+        "hash_field": "content_hash",
+        "losses": approval_request.losses,
+        "risks": approval_request.risks,
+    }

@@ -46,6 +46,7 @@ from apps.rollbacks.proposals.undo import is_duplicate_undo
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_card, load_run
+from apps.rollbacks.views.step_controls import build_step_controls
 from apps.rollbacks.views.viewer_context import (
     build_ballot,
     build_cancel_dialog,
@@ -161,8 +162,11 @@ def _add_viewer_context(
         "rollback": rollback,
         **options.build_context(rollback),
         **_build_worse_context(rollback, request.person),
+        "step_controls": None if options.is_embedded else build_step_controls(request, run, options.return_url),
     }
-    if rollback.state == RollbackState.AWAITING_APPROVAL:
+    if run.awaits_manual_step:
+        context["is_in_progress"] = True
+    elif rollback.state == RollbackState.AWAITING_APPROVAL:
         ballot = build_ballot(rollback, request, status["approval_card"], run.plan)
         is_outdated = options.viewed_hash != rollback.plan_hash  # the plan changed after the viewer opened the page
         can_vote = ballot["can_vote"] and not is_outdated and not rollback.group_id  # groups are approved as a whole
@@ -268,7 +272,8 @@ def build_controls_context(run: LoadedRun, person: Person) -> dict[str, object]:
     needs_operator = rollback.state == RollbackState.NEEDS_OPERATOR
     step_awaits_approval = any(step.approval_state == StepApprovalState.ASKED for step in run.steps)
     may_have_open_requests = step_awaits_approval or needs_operator  # otherwise the query can be skipped
-    step_options = list_options(rollback, current_step, person) if current_step and needs_operator else []
+    is_stuck = needs_operator and not run.awaits_manual_step
+    step_options = list_options(rollback, current_step, person) if current_step and is_stuck else []
     enabled_options = [option for option in step_options if not option.unavailable_reason]
     return {
         "outcome_summary": outcome_summary,

@@ -141,6 +141,8 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
     incident_label = get_label(rollback.incident, visibility)
     is_finished = rollback.state in FINAL_STATES
     step_cards = list_step_cards(rollback, run.plan, run.steps)
+    open_cards = [card for card in step_cards if card.get("mark") == "open" and not is_finished]
+    open_step_id = str(run.open_step.step.pk) if run.open_step else ""
     repairs = load_repairs(run)
     phase_context = (
         _build_progress_context(run, blockers.reason) if rollback.approved_at else _build_review_context(run)
@@ -170,7 +172,9 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "has_repaired_schema": bool(repairs.undos) if repairs else has_run_repair_step(run),
         "propose_again_url": reproposal.url if reproposal else "",
         "step_cards": step_cards,
-        "step_approval_cards": [card for card in step_cards if card.get("mark") == "open" and not is_finished],
+        "step_approval_cards": open_cards,
+        "is_open_step_awaiting_votes": any(card["approval_request"].subject_id == open_step_id for card in open_cards),
+        "open_step_id": open_step_id,
         **blockers.context,
         **phase_context,
     }
@@ -195,7 +199,7 @@ def load_card(rollback: Rollback) -> dict[str, Any]:
 def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
     """Return how far an approved run has got, and what it has changed."""
     rollback = run.rollback
-    failure = build_summary(rollback, run.plan, run.steps)
+    failure = None if run.awaits_manual_step else build_summary(rollback, run.plan, run.steps)
     losses = list_loss_statuses(run.steps, run.plan)
     context: dict[str, object] = {
         "active_toggles": run.active_toggles,
@@ -207,6 +211,7 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "skipped_step_count": sum(step.state == StepState.SKIPPED for step in run.steps),
         "live_version": get_live_version(rollback, run.plan, get_changes(run.steps, run.plan)),
         "failure": failure,
+        "open_step": run.open_step,
         "losses": losses,
         "incurred_losses": [loss for loss in losses if loss.is_possible],
         "stages": list_stage_rows(rollback),
@@ -216,7 +221,6 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "effect": effectiveness.find_effectiveness_event(rollback),
     }
     if failure:
-        context["step_spec"] = run.plan["steps"][failure.step.position - 1]
         context["jobs"] = load_step_jobs(run.plan, [failure.step]).get(failure.step.position)
     return context
 

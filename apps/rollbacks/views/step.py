@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from uuid import UUID
 
+from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
@@ -20,11 +21,12 @@ from apps.incidents.page import get_recovery_deadline
 from apps.rollbacks import commands, step_requests
 from apps.rollbacks.interventions import diagnosis, requests, results
 from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
-from apps.rollbacks.interventions.options import is_in_hold_period, list_options, needs_decision
+from apps.rollbacks.interventions.options import list_options, needs_decision
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_support_url
+from apps.rollbacks.states import STUCK_STEP_STATES
 from apps.rollbacks.views.forms import StepDecisionForm
 from apps.rollbacks.views.panel import get_return_url
 from apps.rollbacks.views.run_page import build_status_context, load_run
@@ -38,7 +40,11 @@ OPTION_NAMES = {"retry", "adoption", "skip", "compensation", "cancellation"}
 def step_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     """Show the diagnosis, live readings and options for a step that awaits a decision."""
     rollback = get_rollback_or_404(request, pk)
-    return _render_page(request, rollback, _get_step(rollback, position))
+    step = _get_step(rollback, position)
+    open_step = load_run(rollback).open_step
+    if open_step and open_step.step == step:
+        return redirect(step)
+    return _render_page(request, rollback, step)
 
 
 @require_GET
@@ -84,7 +90,11 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     except (ForbiddenError, NotFoundError):
         raise
     except ApplicationError as error:
-        return _render_page(request, rollback, _get_step(rollback, position), error)
+        step = _get_step(rollback, position)
+        is_planned_wait = (step.kind == "human" or step.hold_progress) and step.started_at
+        if not is_planned_wait or step.state in STUCK_STEP_STATES:
+            return _render_page(request, rollback, step, error)
+        messages.error(request, error.message)
     return redirect(get_return_url(request, rollback))
 
 
@@ -102,7 +112,6 @@ def _render_page(
         "step_message": format_with_versions(step.message, rollback),
         "jobs": load_step_jobs(run.plan, [step]).get(step.position),
         "needs_decision": needs_decision(rollback, step),
-        "in_hold_period": is_in_hold_period(rollback, step),
         "approval_requests": step_requests.get_open_requests([step.pk]).select_related("requester"),
         "findings": diagnosis.list_findings(rollback, step),
         **_build_readings_context(rollback, step),

@@ -23,9 +23,10 @@ from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary
 from apps.rollbacks.planning.plan_types import PlanDocument
-from apps.rollbacks.planning.title import build_run_title
+from apps.rollbacks.planning.title import build_run_title, get_run_noun
 from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES, RollbackState
 from apps.rollbacks.views.run_page import with_page_relations
 from apps.web.requests import Request
@@ -162,8 +163,9 @@ def build_cancel_dialog(
     ]
     lead = "No new requests will be sent."
     title = f"Cancel {rollback.reference} in {rollback.environment}?"
-    dismiss_label = "Keep running" if rollback.state == RollbackState.RUNNING else "Keep rollback"
-    return {"url": url, "title": title, "lead": lead, "points": step_outcomes, "keep": dismiss_label}
+    noun = get_run_noun(get_planned_effects(rollback))
+    dismiss_label = "Keep running" if rollback.state == RollbackState.RUNNING else f"Keep {noun}"
+    return {"url": url, "title": title, "lead": lead, "points": step_outcomes, "keep": dismiss_label, "noun": noun}
 
 
 def _get_cancel_outcome_label(step: Mapping[str, Any], summary: OutcomeSummary) -> str:

@@ -93,8 +93,8 @@ def test_gate_is_linked_from_the_run_and_the_incident(scenario, second_operator)
     gate = get_step_approval_request(scenario.run(rollback, until=is_awaiting_step_approval))
     browser = sign_in(scenario.rae)
     for url in (rollback.get_absolute_url(), f"/incidents/{scenario.incident.pk}/"):
-        assert f"/approvals/{gate.pk}/" in browser.get(url).text
-    assert f"/approvals/{gate.pk}/break-glass/" in browser.get(f"/approvals/{gate.pk}/").text
+        assert f"{rollback.get_absolute_url()}#step-2" in browser.get(url).text
+    assert f"/approvals/{gate.pk}/break-glass/" in browser.get(rollback.get_absolute_url()).text
     assert sign_in(second_operator).get(f"/approvals/{gate.pk}/").context["can_approve"]
 
 

@@ -40,7 +40,7 @@ def test_operator_can_retry_failed_compensation(scenario: Scenario, failed_compe
     assert (failed_compensation.state, failed_compensation.compensating) == ("needs_operator", True)
     assert get_available_choices(scenario, failed_compensation, 1) == {
         "retry": "Retry undo of step 1",
-        "cancellation": "Cancel rollback",
+        "cancellation": "Cancel flag change",
     }
     assert not get_available_choices(scenario, failed_compensation, 2)
     page = sign_in(scenario.rae).get(f"/rollbacks/{failed_compensation.pk}/").content.decode()

@@ -115,7 +115,7 @@ def test_approver_sees_the_reason_and_responder_the_instructions(scenario, manua
     assert scenario.run(scenario.approve(rollback)).state == "needs_operator"
     assert not rollback.attempts.exists()
     for url in (rollback.get_absolute_url(), reverse("rollbacks:decision", args=[rollback.pk, 1])):
-        page = compact_html(sign_in(scenario.rae).get(url))
+        page = compact_html(sign_in(scenario.rae).get(url, follow=True))
         assert all(text in page for text in (REASON, "Select Instant Rollback.", f'href="{URL}"'))
     run = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()
     assert (run["steps"][0]["unavailable_reason"], run["steps"][0]["provider_url"]) == (REASON, URL)
@@ -346,6 +346,10 @@ def test_responder_sees_the_procedure_for_a_step_denied_during_the_run(scenario,
     client = sign_in(scenario.rae)
     assert ("#manual-procedure" in compact_html(client.get(rollback.get_absolute_url()))) == is_offered
     assert (f"vercel promote {scenario.good.reference}" in compact_html(client.get(url))) == is_offered
+    api = make_api_client(scenario.rae)
+    cli_lines = list_instruction_lines(api.get(f"/api/v1/rollbacks/{rollback.pk}").json())
+    instructions = api.get(f"/api/v1/rollbacks/{rollback.pk}/steps/1").json()["instructions"]
+    assert ["vercel promote" in text for text in ("".join(cli_lines), instructions)] == [is_offered, is_offered]
 
     stakeholder = PersonFactory(organisation=scenario.organisation, roles=["stakeholder"])
     assert get_manual_fallback(rollback, rollback.steps.get(), stakeholder) == ""

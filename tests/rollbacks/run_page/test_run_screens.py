@@ -19,6 +19,7 @@ from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.faulty_runs import publish_playbook, run_into_fault
 from tests.rollbacks.support.hosts import HostedIncident
+from tests.rollbacks.support.step_approvals import is_awaiting_step_approval
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
@@ -198,3 +199,33 @@ def test_next_action_warning_fits_the_budgets(scenario: Scenario, page: Page) ->
     assert_first_screen(page, warning, max_words=200)
     page.locator("#next-actions summary").click()
     expect(page.locator("#next-actions li")).to_have_count(3)
+
+
+def test_manual_step_and_gate_open_in_place_and_survive_live_updates(scenario: Scenario, page: Page) -> None:
+    def update_page() -> None:
+        page.evaluate("htmx.ajax('GET', location.pathname + 'progress/', {target: 'body', swap: 'none'})")
+        reload_panel(page)
+
+    steps = (
+        "  - {name: Check the orders, manual: Compare the newest orders with the receipts., expect: They match.}\n"
+        "  - {name: Reopen the shop, approvals: {all_of: [founder]}}\n"
+    )
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING + steps))
+    page.set_viewport_size(PHONE_SCREEN)
+    open_as(page, scenario.rae, rollback.get_absolute_url())
+    scenario.run(rollback)
+    reload_panel(page)  # before the stream has opened the step
+    update_page()
+    page.get_by_label("Note").fill("All 20 match")
+    page.get_by_label("Note").blur()
+    update_page()
+    assert not list_accessibility_issues(page)
+    get_button(page, "Done").click()
+    expect(page.locator("[data-step='2'][data-state=succeeded]")).to_contain_text("All 20 match")
+
+    open_as(page, scenario.ava, rollback.get_absolute_url())
+    scenario.run(rollback, until=is_awaiting_step_approval)
+    update_page()
+    assert not list_accessibility_issues(page)
+    page.locator("[data-step='3'] [data-approve]").click()
+    expect(page.locator("[data-step='3']")).to_contain_text("Approved by")

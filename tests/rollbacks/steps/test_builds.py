@@ -120,6 +120,7 @@ def test_hotfix_is_shown_to_approver_and_recorded_once(
     assert run.steps.get(position=3).baseline["workflow_url"] in page
     assert 'href="https://git.example/pull/48"' in page
     assert "dpl_" not in page
+    assert "data-build" in client.get(run.get_absolute_url()).text.partition('data-open-step="approval"')[2]
     assert get_active_pin(scenario.environment)
 
     approvals.cast_vote(gate, Ballot("approve", gate.content_hash), by=scenario.ava)

@@ -131,8 +131,8 @@ def test_interruption_resets_hold_time_and_is_logged(scenario: Scenario) -> None
 
 def test_hold_can_be_skipped_with_approved_reason(scenario: Scenario) -> None:
     rollback = start_holding_run(scenario)
-    page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/steps/1/").content.decode()
-    assert "No decision needed." in page
+    page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/steps/1/", follow=True).content.decode()
+    assert "End early" in page
     approval_request = requests.request_skip(rollback, 1, by=scenario.rae, reason="Long enough")
     for person in (scenario.ava, scenario.cleo):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=person)

@@ -9,6 +9,8 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field, JsonValue
 
+from apps.accounts.models import Person
+from apps.accounts.permissions import Principal
 from apps.health.path_types import PathState
 from apps.playbooks.definition import EffectKind
 from apps.rollbacks.advice.fallback_playbook import Fallback
@@ -16,6 +18,7 @@ from apps.rollbacks.advice.reproposal import Reproposal
 from apps.rollbacks.api.schemas.base import AliasedSchema, Verbatim
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.interventions.failure_summary import FailureSummary, StopKind
+from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import OutcomeVerdict, Rollback
 from apps.rollbacks.outcomes.changes import Outcome
@@ -132,9 +135,12 @@ class RollbackFailureSummary(ResponseSchema):
     connection_url: str | None = Field(description="The connection's page, if changing it can remove the cause.")
     html_url: str
     options: list[FailureOption]
+    manual_procedure: str = Field(
+        description="How the caller can perform an action that its provider denied, in Markdown. Otherwise empty."
+    )
 
     @classmethod
-    def from_summary(cls, summary: FailureSummary, rollback: Rollback) -> Self:
+    def from_summary(cls, summary: FailureSummary, rollback: Rollback, viewer: Principal | None = None) -> Self:
         needs_operator = rollback.state == RollbackState.NEEDS_OPERATOR
         options = list_options(rollback, summary.step, person=None) if needs_operator else []
         positions_by_effect = {
@@ -146,6 +152,7 @@ class RollbackFailureSummary(ResponseSchema):
             position=summary.step.position,
             attempts=[FailureAttemptGroup.from_group(group) for group in summary.attempt_groups],
             effects=positions_by_effect,
+            manual_procedure=get_manual_fallback(rollback, summary.step, viewer) if isinstance(viewer, Person) else "",
             not_run=list(summary.not_run),
             live_version=summary.live_version or None,
             connection_url=settings.BASE_URL + summary.connection_url if summary.connection_url else None,

@@ -243,7 +243,7 @@ class RollbackResponse(RollbackBase):
             **dict(RollbackBase.from_run(rollback)),
             reason=rollback.reason,
             cause=find_run_cause(rollback, steps),
-            failure_summary=RollbackFailureSummary.from_summary(failure, rollback) if failure else None,
+            failure_summary=RollbackFailureSummary.from_summary(failure, rollback, viewer) if failure else None,
             playbook=RollbackPlaybook.from_model(rollback.revision),
             previous=RollbackDeployment.model_validate(rollback.previous) if rollback.previous else None,
             configuration_only=plan.get("configuration_only", False),

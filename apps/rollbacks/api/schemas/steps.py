@@ -87,6 +87,7 @@ class RollbackStep(ResponseSchema):
     attempts: list[StepAttempt]
     runner_job: RunnerJobResponse | None = Field(description="The latest job, if the step runs on a runner.")
     instructions: str = Field(description="What to do in a manual step, in Markdown. Empty for other steps.")
+    requires_evidence: bool = Field(description="Whether this is a manual step that needs `evidence` to complete.")
     expected_result: str = Field(description="What a manual step should result in, or empty.")
     unavailable_reason: str = Field(description="Why the playbook's action or check became a manual step, or empty.")
     provider_url: str = Field(description="The provider's page on which to perform such a step, or empty.")
@@ -98,6 +99,7 @@ class RollbackStep(ResponseSchema):
             step,
             state=StepState(step.state),
             instructions=spec.get("instructions", ""),
+            requires_evidence=spec.get("evidence", False),
             expected_result=spec.get("expect", ""),
             unavailable_reason=spec.get("unavailable_reason", ""),
             provider_url=spec.get("url", ""),
@@ -162,6 +164,9 @@ class StepDiagnosisResponse(ResponseSchema):
     )
     findings: Annotated[list[StepFinding], Formerly("known")]
     readings: list[StepReading] = Field(description="The latest readings that the run took, oldest first.")
+    instructions: str = Field(
+        description="How to perform a manual step, or an action that its provider denied, in Markdown. Otherwise empty."
+    )
     choices: list[StepOperatorOption]
     runner_jobs: list[StepRunnerJob]
 

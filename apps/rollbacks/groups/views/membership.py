@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from django.db.models import prefetch_related_objects
 from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.models import GroupStatus, Rollback
+from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.planning.title import get_run_noun
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
 
@@ -63,6 +66,7 @@ def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
         title = f"Withdraw {group.reference} for all {total} environments?"
         return {**dialog, "title": title, "lead": lead, "keep": "Keep request", "is_withdrawal": True}
 
+    prefetch_related_objects(list(status.members), "plan", "organisation")
     succeeded = [member for member in status.members if member.state == RollbackState.SUCCEEDED]
     outcomes = {
         "Finished, and not undone": len(succeeded),
@@ -72,6 +76,7 @@ def build_cancel_dialog(status: GroupStatus) -> dict[str, object]:
     counts = " ".join(f"{label}: {count}." for label, count in outcomes.items() if count)
     return {
         **dialog,
+        "noun": get_run_noun(*map(get_planned_effects, status.members)),
         "title": f"Cancel {group.reference} in all {total} environments?",
         "lead": f"No new requests will be sent, and nothing is undone. {counts}",
         "keep": "Keep running",

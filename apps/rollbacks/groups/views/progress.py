@@ -71,7 +71,7 @@ class MemberProgress(LoadedRun):
         """A summary of what stopped this rollback, if anything. None if it was cancelled before any step ran."""
         if self.rollback.state == RollbackState.CANCELLED and not any(map(has_run, self.steps)):
             return None
-        return build_summary(self.rollback, self.plan, self.steps)
+        return None if self.awaits_manual_step else build_summary(self.rollback, self.plan, self.steps)
 
     @property
     def failed_checks(self) -> list[FollowUpStage]:
@@ -169,7 +169,7 @@ class GroupProgress:
         stopped_states = {RollbackState.NEEDS_OPERATOR, RollbackState.FAILED}
         if not self.group.cancel_requested:  # a cancelled run is a problem only if the group was not cancelled
             stopped_states |= {RollbackState.CANCELLED, RollbackState.SUPERSEDED}
-        started = [member for member in self.members if member.has_started]
+        started = [member for member in self.members if member.has_started and not member.awaits_manual_step]
         stopped = [
             member
             for member in started
@@ -178,6 +178,14 @@ class GroupProgress:
         needing_operator = [member for member in stopped if member.rollback.state == RollbackState.NEEDS_OPERATOR]
         others = [member for member in stopped if member.rollback.state != RollbackState.NEEDS_OPERATOR]
         return needing_operator + others
+
+    @cached_property
+    def awaits_only_manual_steps(self) -> bool:
+        """Whether the group needs an operator although nothing has gone wrong, even in a hidden environment."""
+        if self.group.state != RollbackState.NEEDS_OPERATOR or any(run.finished_at for run in self.status.unverified):
+            return False
+        waiting = [run for run in self.status.members if run.state == RollbackState.NEEDS_OPERATOR]
+        return bool(waiting) and all(LoadedRun(run, list(run.steps.all())).awaits_manual_step for run in waiting)
 
     @property
     def outcome(self) -> str:
@@ -292,6 +300,8 @@ def describe_progress(progress: GroupProgress) -> str:
             return group.reason
         outcomes = _describe_outcomes(progress.members)
         return f"{verified} {outcomes}".strip()
+    if progress.awaits_only_manual_steps:
+        return f"Waiting for a manual step. {verified}"
     if group.state == RollbackState.NEEDS_OPERATOR:
         consequence = f" Stage {group.current_stage + 1} has not started." if status.is_blocked else ""
         problem = _describe_outcomes(progress.stopped) or "An environment that you cannot access stopped."

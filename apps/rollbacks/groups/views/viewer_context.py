@@ -30,6 +30,7 @@ from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
+from apps.rollbacks.views.step_controls import build_step_controls
 from apps.web.requests import Request
 from rollback_portal.text import join_names
 
@@ -43,8 +44,12 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
     ballot = _build_ballot(request, progress) if is_pending else {}  # the approval form's context
     is_outdated = options.viewed_hash != group.plan_hash
     can_vote = ballot.get("can_vote") and not is_outdated
+    is_stuck = group.state == RollbackState.NEEDS_OPERATOR and not progress.awaits_only_manual_steps
+    open_members = [] if options.is_embedded else [member for member in progress.members if member.open_step]
     return {
         **options.build_context(group),
+        "is_in_progress": not (is_pending or is_stuck or group.finished_at),
+        "member_controls": [build_step_controls(request, member, options.return_url) for member in open_members],
         "continue_id": f"continue-{group.reference}-{group.current_stage}",
         "is_outdated": is_outdated,
         "can_approve": can_vote and worker_count and not progress.is_stale,
@@ -55,7 +60,7 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
         "actions": get_controls(person, progress.status),
         "freeze_url": _get_freeze_url(person, progress),
         "cancel_dialog": build_cancel_dialog(progress.status),
-        "choices": _build_choices(person, progress) if group.state == RollbackState.NEEDS_OPERATOR else None,
+        "choices": _build_choices(person, progress) if is_stuck else None,
         "propose_again": find_proposal_for_remaining(person, progress),
     }
 

@@ -1,0 +1,80 @@
+"""The viewer's forms for a run's open step. They reload with the panel and are never streamed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import islice
+
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import OPERATE
+from apps.accounts.permissions import list_roles_with_permission
+from apps.approvals.views import CARD_PREFETCHES, build_decision_context
+from apps.rollbacks.interventions.open_step import OpenStep, WaitKind
+from apps.rollbacks.interventions.options import StepOption, list_options
+from apps.rollbacks.permissions import may_operate
+from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.presenters import LoadedRun, PlanReview
+from apps.rollbacks.step_requests import SKIP_KIND, get_open_requests
+from apps.web.requests import Request
+from rollback_portal.text import join_names
+
+MAX_NAMED_OPERATORS = 4
+
+
+@dataclass(frozen=True)
+class StepControls:
+    """The context of `rollbacks/_step_controls.html`."""
+
+    run: LoadedRun
+    open_step: OpenStep
+    can_operate: bool
+    skip_option: StepOption | None
+    approvals: list[dict[str, object]]  # the context of each open request's approval panel
+    return_url: str
+
+    @property
+    def spec(self) -> StepSpec:
+        return self.run.plan["steps"][self.open_step.step.position - 1]
+
+    @property
+    def review(self) -> PlanReview:
+        return PlanReview([self.run])
+
+    @property
+    def operator_names(self) -> str:
+        """A few of the users who may complete or end the step, or ""."""
+        rollback = self.run.rollback
+        roles = list_roles_with_permission(rollback.organisation_id, OPERATE, rollback)
+        members = Person.objects.filter(
+            organisation_id=rollback.organisation_id, roles__slug__in=[role.slug for role in roles]
+        )
+        operators = (person for person in members.distinct().order_by("name") if may_operate(person, rollback))
+        names = [person.name for person in islice(operators, MAX_NAMED_OPERATORS)]
+        return join_names(names, "or") if names else ""
+
+
+def build_step_controls(request: Request, run: LoadedRun, return_url: str) -> StepControls | None:
+    """Return None unless the run has an open step. The viewer must be allowed to open the run's page."""
+    open_step = run.open_step
+    if open_step is None:
+        return None
+    open_requests = get_open_requests([open_step.step.pk]).select_related("requester", "environment__service")
+    approval_requests = list(open_requests.prefetch_related(*CARD_PREFETCHES))
+    approvals = [
+        {
+            **build_decision_context(request, approval_request),
+            "id_prefix": f"vote-{approval_request.pk}",
+            "is_step_approval": approval_request.pk == open_step.step.approval_request_id,
+            "step": open_step.step,
+            "is_expanded": True,
+            "return_url": return_url,
+        }
+        for approval_request in approval_requests
+    ]
+    can_operate = bool(may_operate(request.person, run.rollback))
+    is_skip_requested = any(approval_request.kind == SKIP_KIND for approval_request in approval_requests)
+    skip_option = None
+    if can_operate and open_step.kind != WaitKind.APPROVAL and not is_skip_requested:
+        options = list_options(run.rollback, open_step.step, request.person)
+        skip_option = next((option for option in options if option.name == "skip"), None)
+    return StepControls(run, open_step, can_operate, skip_option, approvals, return_url)
