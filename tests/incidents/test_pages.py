@@ -165,7 +165,7 @@ def test_streamed_fragments_match_page_fragments(browser_for, ian, active_incide
     ):
         full_page = browser.get(path).content.decode()
         partials = browser.get(partials_url).content.decode()
-        assert partials.count("<hx-partial") == (3 if path == "/" else 4)
+        assert partials.count("<hx-partial") == (3 if path == "/" else 6)
         assert "csrf" not in partials
         for fragment in ('id="now-production"',) if path == "/" else ('id="incident-state"', 'id="timeline"'):
             assert fragment in full_page
