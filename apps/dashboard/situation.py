@@ -9,6 +9,8 @@ from functools import cached_property
 from django.db.models import Count, Max, Q, prefetch_related_objects
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import PROPOSE
+from apps.accounts.permissions import may
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.models import ReleaseWindow
@@ -30,7 +32,7 @@ from apps.incidents.states import IncidentState
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, list_remedies
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes import get_effects
+from apps.rollbacks.outcomes import add_run_changes, get_effects
 from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
@@ -68,6 +70,16 @@ class Situation:
     def recent_changes(self) -> RecentChanges:
         return list_recent_changes(self.incident)
 
+    @cached_property
+    def all_changes(self) -> RecentChanges:
+        """`recent_changes` and the portal's own, which the page loads with its details."""
+        return add_run_changes(self.recent_changes, self.incident)
+
+    @property
+    def may_restore_flags(self) -> bool:
+        environment = self.incident.environment
+        return bool(self.person and not environment.archived_at and may(self.person, PROPOSE, environment))
+
     @property
     def suspect(self) -> Suspect | None:
         """The deployment that most likely caused the incident, if any did."""
@@ -103,6 +115,8 @@ class Situation:
     def completed_run(self) -> Rollback | None:
         """The latest successful run in the primary environment."""
         for run in self.runs:
+            if run.restores_flags_of:
+                continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
                 return run
         return None

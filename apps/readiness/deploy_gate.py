@@ -319,7 +319,9 @@ def check_forward_fix_in_progress(
     service: Service, environment: Environment, version: str, commit: str
 ) -> list[ScopedText]:
     """Block other releases while a forward fix is being deployed and monitored."""
-    runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
+    runs = Rollback.objects.filter(
+        environment=environment, kind="forward", restores_flags_of=None, state__in=ACTIVE_STATES
+    )
     runs = runs.select_related("revision__playbook", "target__environment", "plan", "organisation").order_by("pk")
     run = next((run for run in runs if not _deploys_release(run, version, commit)), None)
     if run is None or run.approved_at is None:  # an active run is always approved; the second test narrows the type

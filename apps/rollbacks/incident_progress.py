@@ -25,7 +25,9 @@ from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
 
 def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback | None:
     """Return the run that represents the incident's recovery: the newest unfinished one, or else the last rollback."""
-    newest_first = sorted(runs, key=lambda run: run.proposed_at, reverse=True)
+    newest_first = sorted(
+        (run for run in runs if not run.restores_flags_of), key=lambda run: run.proposed_at, reverse=True
+    )
     for run in newest_first:
         if run.state in (*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL):
             return run

@@ -15,7 +15,7 @@ APPLIED_STATES = frozenset({RollbackState.SUCCEEDED, RollbackState.SUPERSEDED})
 
 def end_after_run(run: Rollback, *, reason: str = "", by: Person | System = SYSTEM) -> None:
     """Update the incident after a run has ended. A member of a group leaves that to its group."""
-    if run.group_id:
+    if run.group_id or run.restores_flags_of:
         return
     if run.kind == "rollback":
         _update_incident(run.incident, run.state, reason, by, ended_run=run)

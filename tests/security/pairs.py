@@ -239,6 +239,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_schema_exemption": "schema:create_exemption",
     "delete_schema_exemption": "schema:revoke_exemption",
     "create_undo": "rollbacks:create_undo",
+    "create_flag_restoration": "rollbacks:create_flag_restoration",
     "create_plan": "rollbacks:create_plan",
     "create_approval": "rollbacks:create_approval",
     "create_pause": "rollbacks:pause",

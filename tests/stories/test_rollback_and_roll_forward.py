@@ -65,7 +65,7 @@ def assert_plan_content(page: Page) -> None:
         "Roll back Portal production to v2.30.4",
         "v2.31.0",
         "v2.30.4",
-        "Not rolled back",
+        "What stays in place",
         "SHARE_SIGNING_KEY_ID",
         "11 steps",
         "LaunchDarkly",

@@ -13,6 +13,7 @@ from apps.playbooks.definition import EffectKind, Operation
 from apps.releases.targets import list_targets
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.title import build_run_title
@@ -85,10 +86,11 @@ def _describe_flags_only(rollback: Rollback, plan: PlanDocument) -> Alternative 
     if effect is None or effect.operation != Operation.TURN_OFF_FLAGS or not effect.items:
         return None
     flag_steps = [step for step in plan["steps"] if step["position"] in effect.positions]
-    if any(map(is_irreversible, flag_steps)):
+    flag_count = sum(not change.is_redundant for step in flag_steps for change in list_flag_changes(step))
+    if not flag_count or any(map(is_irreversible, flag_steps)):
         return None
     return Alternative(
-        name=f"Only disable {format_count(len(effect.items), 'feature flag')} from this release",
+        name=f"Only disable {format_count(flag_count, 'feature flag')} from this release",
         data_loss="None",
         undo="Re-enable the flags",
         remaining_impact="Changes that are not behind a flag remain live",

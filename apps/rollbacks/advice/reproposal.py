@@ -46,7 +46,7 @@ def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | Non
     slug = plan["playbook"]["slug"]
     if has_reached_target(rollback) or rollback.undoes_id or (rollback.outcome and rollback.outcome.is_worse):
         return None
-    if not get_available(rollback.organisation_id).filter(slug=slug).exists():
+    if rollback.restores_flags_of or not get_available(rollback.organisation_id).filter(slug=slug).exists():
         return None
 
     target_justification = plan.get("chosen_because", "")

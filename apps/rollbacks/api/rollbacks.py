@@ -271,6 +271,25 @@ def create_undo(request: Request, id: str, body: NewUndo) -> Callable[[], Status
     return commit
 
 
+@router.post("/rollbacks/{id}/flag-restorations", response={201: RollbackResponse}, summary="Turn flags back on")
+@rest_api.idempotent_after_reading
+def create_flag_restoration(request: Request, id: str) -> Callable[[], Status[RollbackResponse]]:
+    """Proposes a run that turns on the flags that this run turned off. It waits to be approved or started.
+
+    A repeated request returns the same run. The response is 409 `no_flags_to_restore` if there are none.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    person = rest_api.require_person(request)
+    rollback = find_rollback(request, id)
+    proposal = proposals.prepare_flag_restoration(rollback, by=person)
+
+    def commit() -> Status[RollbackResponse]:
+        restoration = proposals.propose_flag_restoration(rollback, proposal)
+        return Status(201, build_response(request, restoration))
+
+    return commit
+
+
 @router.post("/rollbacks/{id}/approvals", response={201: RollbackResponse}, summary="Approve or reject a plan")
 @rest_api.idempotent
 def create_approval(request: Request, id: str, body: NewVote) -> Status[RollbackResponse]:

@@ -156,6 +156,8 @@ class Rollback(OrganisationRow):
     stored_outcome = models.JSONField(null=True)  # read it as `outcome`
     is_being_assessed = models.BooleanField(default=False, db_default=False)  # the outcome can still change
     undoes_id = models.UUIDField(null=True)  # the rollback that made things worse, if this run switches back
+    # The run whose flags this one turns back on. Its kind is then "forward", but it deploys no fix.
+    restores_flags_of = models.UUIDField(null=True)
 
     objects = RollbackQuerySet.as_manager()
 

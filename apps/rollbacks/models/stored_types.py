@@ -14,6 +14,8 @@ class StoredChange(TypedDict):
     kind: str
     at: str
     text: str
+    run_url: NotRequired[str]
+    run_reference: NotRequired[str]
 
 
 class StoredRecentChanges(TypedDict):

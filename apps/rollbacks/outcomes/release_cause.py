@@ -70,6 +70,7 @@ def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
         Subquery(manual_steps.values("started_at")[:1]),
     )
     runs = Rollback.objects.filter(environment=environment).annotate(acted_at=acted_at).filter(acted_at__isnull=False)
+    runs = runs.filter(restores_flags_of=None)  # those never explain a release
     return runs.select_related("plan", "incident", "target", "previous").order_by("-proposed_at")
 
 

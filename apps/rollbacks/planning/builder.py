@@ -39,7 +39,7 @@ from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges
 from apps.rollbacks.planning.approval_rules import assign_step_approvers
 from apps.rollbacks.planning.effect_types import Effects
-from apps.rollbacks.planning.effects import derive_effects, switches_release
+from apps.rollbacks.planning.effects import derive_effects, list_flag_warnings, switches_release
 from apps.rollbacks.planning.formatting import list_step_losses, localise_loss_previews
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.loss_order import sort_plan_losses
@@ -88,6 +88,7 @@ class ProposalInput:
     - `via_assistant`: the requester's assistant proposes it, so it never starts without a person.
     - `repair_schema`: the plan runs the SQL that lets the target insert rows again, if any is needed.
     - `undoes_id`: the rollback that this run undoes. `definition` then has only the steps for that.
+    - `restores_flags_of`: the run whose flags this one turns back on, likewise.
     - `read_timeout_seconds`: planning raises `TimeoutError` if reading the providers' state takes longer.
     - `has_target`, `missing_inputs`: a preview may lack values. Its steps that need one stay unresolved.
     """
@@ -110,6 +111,7 @@ class ProposalInput:
     via_assistant: bool = False
     repair_schema: bool = False
     undoes_id: UUID | None = None
+    restores_flags_of: UUID | None = None
     has_target: bool = True
     missing_inputs: frozenset[str] = frozenset()
 
@@ -226,6 +228,7 @@ def build_draft(
     if definition.kind == "rollback" and schema_verdict.has_evidence:
         document["schema"] = schema_verdict.as_json()
     _add_playbook_sections(document, environment, outline, placeholder_values)
+    findings += list_flag_warnings(document)
     return PlanDraft(
         to_canonical_json(document),
         policy_decision,
@@ -387,6 +390,8 @@ def _build_header(proposal_input: ProposalInput) -> PlanHeader:
         header["repair_schema"] = True
     if proposal_input.undoes_id:
         header["undoes"] = str(proposal_input.undoes_id)
+    if proposal_input.restores_flags_of:
+        header["restores_flags_of"] = str(proposal_input.restores_flags_of)
     return header
 
 

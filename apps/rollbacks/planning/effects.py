@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime, tzinfo
 
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment
 from apps.playbooks.definition import (
     Definition,
+    EffectKind,
     Operation,
     StepTraits,
     classify_steps,
@@ -18,7 +19,9 @@ from apps.playbooks.definition import (
     refers_to_target,
 )
 from apps.releases.tracking import get_hosting_connection
+from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
+from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 from rollback_portal.text import join_names, pluralise
@@ -27,8 +30,6 @@ Steps = Sequence[StepSpec]
 
 DISPLAYED_COMMIT_LENGTH = 12
 MAX_NAMED_ITEMS = 3
-FLAG_STATES = {True: "On", False: "Off"}
-STATE_KEYS = frozenset({"enabled", "on", "active", "value"})  # in a request's body, these are not the names of flags
 
 
 def switches_release(definition: Definition, environment: Environment) -> bool:
@@ -69,6 +70,24 @@ def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
 def list_switch_steps(plan: PlanDocument, *, assume_switch: bool = False) -> list[StepSpec]:
     """Return the steps that switch the release to the plan's target. See `classify_steps` for `assume_switch`."""
     return _group_steps(plan, assume_switch=assume_switch).get(Operation.ROLL_BACK, [])
+
+
+def list_flag_steps(plan: PlanDocument) -> list[StepSpec]:
+    """Return the steps that change feature flags beyond the end of the run, in order."""
+    groups = [steps for operation, steps in _group_steps(plan).items() if operation.kind == EffectKind.FLAGS]
+    return sorted((step for steps in groups for step in steps), key=lambda step: step["position"])
+
+
+def list_flag_warnings(plan: PlanDocument) -> list[Finding]:
+    """Return a warning if the plan's only remedy is to turn off flags that are already off."""
+    if {operation.kind for operation in _group_steps(plan)} - {EffectKind.OTHER} != {EffectKind.FLAGS}:
+        return []
+    changes_by_step = [list_flag_changes(step) for step in list_flag_steps(plan)]
+    changes = [change for step_changes in changes_by_step for change in step_changes]
+    if not all(changes_by_step) or any(change.is_on or not change.is_redundant for change in changes):
+        return []
+    text = "Every flag in this plan is already off, so it is unlikely to help."
+    return [Finding(level="warning", code="flags_already_off", text=text)]
 
 
 def get_traits(step: StepSpec, target: DeploymentRef | None = None) -> StepTraits:
@@ -204,32 +223,15 @@ def _name_build(steps: Steps) -> str:
 
 
 def _build_flag_change(operation: Operation, steps: Steps) -> Effect:
+    changes_by_step = [list_flag_changes(step) for step in steps]
+    changes = [change for step_changes in changes_by_step for change in step_changes]
     if operation == Operation.CHANGE_FLAGS:
-        flags_by_step = [_read_flags(step) for step in steps]
-        items = tuple(item for flags in flags_by_step for item in flags)
-        if not all(flags_by_step):
+        if not all(changes_by_step):
             return Effect(operation, "feature flags", _list_positions(steps), _list_step_items(steps))
-        states = {item.value for item in items}
-        if len(states) == 1:
-            operation = Operation.TURN_ON_FLAGS if states == {FLAG_STATES[True]} else Operation.TURN_OFF_FLAGS
-    else:
-        state = FLAG_STATES[operation == Operation.TURN_ON_FLAGS]
-        items = tuple(EffectItem(flag, state) for step in steps for flag in step["parts"])
+        if len({change.is_on for change in changes}) == 1:
+            operation = Operation.TURN_ON_FLAGS if changes[0].is_on else Operation.TURN_OFF_FLAGS
+    items = tuple(EffectItem(change.name, change.label) for change in changes)
     return Effect(operation, _name_items(items, "flags"), _list_positions(steps), items)
-
-
-def _read_flags(step: StepSpec) -> list[EffectItem]:
-    """Return the flags in the body of a generic request, or nothing unless it only turns named flags on or off."""
-    body = step["parameters"].get("json")
-    if not isinstance(body, Mapping) or not STATE_KEYS.isdisjoint(body):
-        return []
-    flags = []
-    for name, setting in body.items():
-        is_enabled = setting["enabled"] if isinstance(setting, Mapping) and set(setting) == {"enabled"} else setting
-        if not isinstance(is_enabled, bool):
-            return []
-        flags.append(EffectItem(name, FLAG_STATES[is_enabled]))
-    return flags
 
 
 def _mentions_target(step: StepSpec, target: DeploymentRef) -> bool:

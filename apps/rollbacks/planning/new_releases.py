@@ -38,7 +38,7 @@ def find_new_release(
         return NewRelease()
     if new_deployments:
         return NewRelease(new_deployments[0])
-    if header["kind"] == "rollback":
+    if header["kind"] == "rollback" or "restores_flags_of" in header:
         return None
 
     # Whatever its steps, a roll-forward ends the pin and clears its target's rollback marks, which opens the gate.

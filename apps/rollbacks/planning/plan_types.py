@@ -300,6 +300,7 @@ class PlanHeader(TypedDict):
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
     undoes: NotRequired[str]  # the ID of the rollback that made things worse
+    restores_flags_of: NotRequired[str]  # the ID of the run whose flags this one turns back on
     new_release: NotRequired[NewReleaseSpec]
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from operator import attrgetter
+from uuid import UUID
 
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
@@ -45,6 +46,8 @@ class ChangeKind(StrEnum):
     SCHEMA = "schema"
     FLAGS = "flags"
     DEPENDENCY = "dependency"
+    DATA = "data"
+    OTHER = "other"
 
 
 class SuggestedAction(StrEnum):
@@ -77,6 +80,17 @@ class Change:
     kind: ChangeKind
     at: datetime
     text: str
+    run_url: str = ""  # if the portal made the change
+    run_reference: str = ""
+    restorable_run_id: UUID | None = None  # if the run's flags can be turned back on
+    restored_deployment_id: UUID | None = None  # if a deployment went live again
+
+    def serialize(self) -> StoredChange:
+        stored = StoredChange(kind=self.kind, at=self.at.isoformat(), text=self.text)
+        if self.run_url:
+            stored["run_url"] = self.run_url
+            stored["run_reference"] = self.run_reference
+        return stored
 
 
 @dataclass(frozen=True)
@@ -122,6 +136,7 @@ class RecentChanges:
     unknowns: Sequence[Unknown]
     suggestion: Suggestion
     suspect: Suspect | None
+    flags_note: str = ""  # names the flags that the portal has left off
 
     def as_finding(self, target: Deployment, replaced: Deployment | None) -> Finding:
         """Return the finding that a plan stores. It is a warning if the plan does something else than is suggested."""
@@ -132,7 +147,7 @@ class RecentChanges:
             text=suggestion.text,
             recent_changes=StoredRecentChanges(
                 suggested_action=suggestion.action,
-                changes=[StoredChange(kind=row.kind, at=row.at.isoformat(), text=row.text) for row in self.changes],
+                changes=[row.serialize() for row in self.changes],
                 unknowns=[{"kind": row.kind, "text": row.text} for row in self.unknowns],
             ),
         )
@@ -267,7 +282,8 @@ def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:
     elif rollout.changes_code:
         is_first_time_live = deployment.served_at in (None, go_live.at)
         verb = "was deployed" if is_first_time_live else "went live again"  # as after a rollback
-        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} {verb}.")
+        restored_id = None if is_first_time_live else deployment.pk
+        yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} {verb}.", restored_deployment_id=restored_id)
     elif not rollout.changes_configuration:
         yield Change(ChangeKind.CODE, go_live.at, f"{deployment.version} was deployed again.")
     if rollout.change and rollout.changes_configuration:
@@ -296,11 +312,13 @@ def _iter_unknowns(
         text = "Neither the host nor the pipeline reported both configurations. A runner may be too old to do so."
         yield Unknown(ChangeKind.CONFIGURATION, text)
     if not databases:
-        yield Unknown(ChangeKind.SCHEMA, "No database is connected, so its migrations and outages are not seen.")
+        yield Unknown(
+            ChangeKind.SCHEMA, "No database is connected, so outages and unregistered migrations are not seen."
+        )
     elif gap := next((database.gap for database in databases if database.gap), None):
         yield Unknown(ChangeKind.SCHEMA, gap.describe(version=""))  # a database's own gap names no release
     if "flags" in environment.connected_roles:
-        yield Unknown(ChangeKind.FLAGS, "A flag is seen only when it is registered with a release.")
+        yield Unknown(ChangeKind.FLAGS, "A flag that is turned on or off outside the portal is not seen.")
 
 
 def _suggest_after_worse_outcome(environment: Environment, rollouts: Sequence[Rollout]) -> Suggestion | None:

@@ -12,6 +12,7 @@ from apps.rollbacks.proposals.proposing import (
     build_input,
     get_definition,
     prepare,
+    prepare_flag_restoration,
     prepare_replan,
     propose,
     propose_deduplicated,
@@ -19,4 +20,4 @@ from apps.rollbacks.proposals.proposing import (
     require_approvable,
     select_target,
 )
-from apps.rollbacks.proposals.undo import is_duplicate_undo, prepare_undo, propose_undo
+from apps.rollbacks.proposals.undo import is_duplicate_undo, prepare_undo, propose_flag_restoration, propose_undo

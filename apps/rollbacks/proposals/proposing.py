@@ -35,6 +35,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks import checklists, emergency, events, paused_runs, permissions
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Finding, Plan, Rollback, RollbackGroup
+from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.outcomes.worse import describe_undo
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
@@ -48,6 +49,7 @@ from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_F
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.planning.undo import build_undo_definition, reject_repeated_mistake, require_undoable
+from apps.rollbacks.proposals.flag_restoration import build_restoration_input
 from apps.rollbacks.proposals.storage import allocate_number, create_steps, store_plan
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event
@@ -118,7 +120,8 @@ def prepare(
         reject_repeated_mistake(environment, proposal_input.target)
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
-        recent_changes = list_recent_changes(focus_on_environment(incident, environment))
+        focused_incident = focus_on_environment(incident, environment)
+        recent_changes = add_run_changes(list_recent_changes(focused_incident), focused_incident)
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)
@@ -132,6 +135,14 @@ def _prepare_undo(proposal_input: ProposalInput, run: Rollback) -> PreparedPropo
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     note = Finding(level="warning", code="target_undo", text=describe_undo(run))
     return PreparedProposal(proposal_input, replace(draft, findings=[note, *draft.findings]))
+
+
+def prepare_flag_restoration(run: Rollback, *, by: Person, replaces: Rollback | None = None) -> PreparedProposal:
+    """Plan to turn on the flags that `run` left off. Calls providers, so it must run outside a transaction."""
+    permissions.may_propose(by, run).raise_if_denied()
+    proposal_input = build_restoration_input(run, by=by, replaces=replaces)
+    draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
+    return PreparedProposal(proposal_input, draft)
 
 
 def build_input(
@@ -276,6 +287,7 @@ def propose(
         group_stage=group_stage,
         is_unattended_drill=proposal_input.is_unattended_drill,
         undoes_id=proposal_input.undoes_id,
+        restores_flags_of=proposal_input.restores_flags_of,
         state=RollbackState.QUEUED if auto_start else RollbackState.AWAITING_APPROVAL,
         proposed_at=now,
         approved_at=now if auto_start else None,
@@ -315,6 +327,7 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
     duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
         group=None,
         undoes_id=None,
+        restores_flags_of=None,
         incident=proposal_input.incident,
         environment=proposal_input.environment,
         target=proposal_input.target,
@@ -391,6 +404,9 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         raise ApplicationError(
             f"{bad_target_warning} The plan was not updated. {REPROPOSAL_ADVICE}", state=rollback.state
         )
+    if rollback.restores_flags_of:
+        original = Rollback.objects.get(pk=rollback.restores_flags_of)
+        return prepare_flag_restoration(original, by=by, replaces=None if approval_expired else rollback)
     environment = poll_host_now(rollback.environment)  # refreshes which release is live
     plan = load_plan(rollback)
     return prepare(

@@ -13,6 +13,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
 from apps.rollbacks.lifecycle import cancel, is_stale, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.flags import find_open_restoration
 from apps.rollbacks.outcomes.worse import find_open_undo
 from apps.rollbacks.planning.undo import require_undoable
 from apps.rollbacks.proposals.proposing import PreparedProposal, prepare, propose
@@ -45,6 +46,16 @@ def propose_undo(run: Rollback, proposal: PreparedProposal) -> Rollback:
     if existing and is_duplicate_undo(existing, proposal.proposal_input.requester):
         return existing
     require_undoable(run)
+    return propose(*proposal, review_first=True)
+
+
+@transaction.atomic
+def propose_flag_restoration(run: Rollback, proposal: PreparedProposal) -> Rollback:
+    """Like `propose_undo`, for a proposal from `prepare_flag_restoration`."""
+    run = lock(run)
+    existing = find_open_restoration(run)
+    if existing and is_duplicate_undo(existing, proposal.proposal_input.requester):
+        return existing
     return propose(*proposal, review_first=True)
 
 

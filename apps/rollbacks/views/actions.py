@@ -153,6 +153,14 @@ def create_undo(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
+def create_flag_restoration(request: Request, pk: UUID) -> HttpResponse:
+    """Propose to turn on the flags that a run left off, and show the plan."""
+    rollback = get_rollback_or_404(request, pk)
+    proposal = proposals.prepare_flag_restoration(rollback, by=request.person)
+    return redirect(proposals.propose_flag_restoration(rollback, proposal))
+
+
+@require_POST
 def create_pause(request: Request, pk: UUID) -> HttpResponse:
     """Pause before the next request."""
     return apply_control_action(request, get_rollback_or_404(request, pk), commands.pause)

@@ -39,6 +39,7 @@ from apps.releases.targets import (
 )
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import backup_choices, repair_step
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
@@ -251,7 +252,7 @@ class ProposalPage:
         """Return what changed before the incident, and whether the selected rollback is at odds with that."""
         if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
             return {}
-        recent_changes = list_recent_changes(self.incident)
+        recent_changes = add_run_changes(list_recent_changes(self.incident), self.incident)
         suggestion = recent_changes.suggestion
         agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}

@@ -165,7 +165,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "healthy_at": recovery_at,
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
-        "precautions": () if is_finished else PlanReview([run]).precautions,
+        "precautions": () if is_finished or rollback.restores_flags_of else PlanReview([run]).precautions,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
         "run_ahead": find_run_ahead(rollback, now),  # the run that this one is queued behind
         "repairs": repairs,

@@ -197,7 +197,7 @@ def test_next_action_warning_fits_the_budgets(scenario: Scenario, page: Page) ->
     assert_first_screen(page, warning, max_words=110)
     page.set_viewport_size(DESKTOP_SCREEN)
     assert_first_screen(page, warning, max_words=200)
-    page.locator("#next-actions summary").click()
+    page.locator("#plan-limits > summary").click()
     expect(page.locator("#next-actions li")).to_have_count(3)
 
 

@@ -62,7 +62,7 @@ class PlanFinding(ResponseSchema):
 class PlanChangeNote(ResponseSchema):
     """A statement about one kind of change."""
 
-    kind: str = Field(description="`code`, `configuration`, `schema`, `flags` or `dependency`.")
+    kind: str = Field(description="`code`, `configuration`, `schema`, `flags`, `dependency`, `data` or `other`.")
     text: str
 
 
