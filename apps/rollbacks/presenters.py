@@ -156,6 +156,10 @@ class PlanReview:
     def risks(self) -> list[SharedItem[str]]:
         return self._collect(list_planned_risks)
 
+    @property
+    def limits(self) -> list[SharedItem[str]]:
+        return self._collect(lambda plan: plan["stays"])
+
     @cached_property
     def findings(self) -> list[ReviewFinding]:
         items = group_by_value(

@@ -72,11 +72,8 @@ def _iter_changes(run: Rollback, flags_left_off: Sequence[FlagChange]) -> Iterat
     for effect in get_effects(run, steps):
         if not effect.may_have_happened or effect.outcome == EffectOutcome.UNDONE:
             continue
-        times = [
-            step.applied_at or step.finished_at or step.started_at
-            for step in steps
-            if step.position in effect.positions
-        ]
+        own_steps = [step for step in steps if step.position in effect.positions]
+        times = [step.applied_at or step.finished_at or step.started_at for step in own_steps]
         is_restorable = run.finished_at and any(flag.step["position"] in effect.positions for flag in flags_left_off)
         yield Change(
             CHANGE_KINDS[effect.kind],

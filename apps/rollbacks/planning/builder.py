@@ -186,8 +186,7 @@ def build_draft(
     findings: list[Finding],
 ) -> PlanDraft:
     """Add the losses and approvers to fully planned steps, and extend `findings`. Raises `ApplicationError`."""
-    environment = proposal_input.environment
-    definition = outline.definition
+    environment, definition = proposal_input.environment, outline.definition
     placeholder_values = build_placeholder_values(proposal_input)
     zone = get_organisation_time_zone(proposal_input.requester.organisation)
     localise_loss_previews(steps, zone)

@@ -248,8 +248,7 @@ def propose(
     - `involvement_by_person` says what each person did to trigger an automatic proposal, such as "reported it".
     - `group` is the coordinated rollback that the run joins at `group_stage`. Its runs are approved together.
     """
-    incident = proposal_input.incident
-    requester = proposal_input.requester
+    incident, requester = proposal_input.incident, proposal_input.requester
     require_active(proposal_input.environment)
     require_current_decision(draft.policy_decision, requester.organisation)
     add_environments(incident, [proposal_input.environment], by=SYSTEM if proposal_input.automatic else requester)

@@ -2,8 +2,6 @@
 
 from datetime import timedelta
 
-from django.utils import timezone
-
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.releases.tracking import get_active_pin
@@ -29,12 +27,8 @@ def run_playbook(scenario, text=FLAGS_ONLY):
     return scenario.run(scenario.approve(scenario.propose(text)))
 
 
-def resolve_incidents():
-    Incident.objects.update(state="resolved", resolved_at=timezone.now())
-
-
 def declare_next_incident(scenario):
-    resolve_incidents()
+    lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     environment = scenario.environment
     scenario.incident = lifecycle.declare(
         scenario.organisation,
@@ -80,7 +74,7 @@ def test_only_flags_that_were_on_are_restored(scenario):
     waiting = scenario.propose(FLAGS_ONLY)  # planned while both flags are on
     first = run_playbook(scenario, ONE_FLAG)
     run = scenario.run(scenario.approve(waiting))
-    resolve_incidents()
+    lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     url = f"/api/v1/rollbacks/{run.pk}/flag-restorations"
     assert api_client_for(scenario.mallory).post(url).status_code == 403
     assert api_client_for(scenario.rae).post(url).json()["state"] == "awaiting_approval"
@@ -130,7 +124,7 @@ def test_team_of_one_restores_flags_over_http(scenario):
     make_team_of_one(scenario)
     run = scenario.run(scenario.start(scenario.propose(FLAGS_ONLY.replace(FLAGS_OFF_STEP, HTTP_STEP))))
     assert dict(get_effects(run).primary.items) == {"smartReplies": "Already off", "splitViewLayout": "On → Off"}
-    resolve_incidents()
+    lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     assert scenario.run(scenario.start(turn_back_on(scenario, run))).state == "succeeded"
     flags = scenario.outside.describe()["http"]["objects"]["flags"]
     assert (flags["splitViewLayout"], flags["smartReplies"]) == ({"enabled": True}, {"enabled": False})
