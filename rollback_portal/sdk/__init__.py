@@ -24,6 +24,7 @@ from rollback_portal.sdk.capabilities.chat import (
 )
 from rollback_portal.sdk.capabilities.chat_channels import SupportsChannels
 from rollback_portal.sdk.capabilities.chat_forms import SupportsDialogs
+from rollback_portal.sdk.capabilities.choices import Choice, SupportsChoices
 from rollback_portal.sdk.capabilities.commits import (
     Commit,
     CommitComparison,
@@ -82,6 +83,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     RateLimit,
     ResolvedParameters,
+    ResourceKind,
     Reversibility,
     Risk,
     Verification,
@@ -109,6 +111,7 @@ __all__ = [
     "ChatInteraction",
     "Check",
     "CheckResult",
+    "Choice",
     "CommandLine",
     "Commit",
     "CommitComparison",
@@ -144,6 +147,7 @@ __all__ = [
     "PullRequest",
     "RateLimit",
     "ResolvedParameters",
+    "ResourceKind",
     "Reversibility",
     "Risk",
     "SetupGuide",
@@ -153,6 +157,7 @@ __all__ = [
     "SupportsCatalogue",
     "SupportsChannels",
     "SupportsChat",
+    "SupportsChoices",
     "SupportsCommitComparison",
     "SupportsConfigFile",
     "SupportsDialogs",

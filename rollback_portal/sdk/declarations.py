@@ -54,6 +54,22 @@ class Reversibility(StrEnum):
     NEVER = "never"
 
 
+class ResourceKind(StrEnum):
+    """What a parameter's value identifies. A playbook input that fills the parameter gets a picker for it."""
+
+    BACKUP = "backup"
+    RESTORE_TIME = "restore_time"
+    FLAG = "flag"
+    MERGED_PULL_REQUEST = "merged_pull_request"
+    OPEN_PULL_REQUEST = "open_pull_request"
+    BRANCH = "branch"
+    COMMIT = "commit"
+    DEPLOYMENT = "deployment"
+    MIGRATION = "migration"
+    VARIABLE = "variable"
+    INCIDENT = "incident"
+
+
 @dataclass(frozen=True)
 class Field:
     """One setting or credential of a connection, from which its form field is generated.
@@ -101,6 +117,7 @@ class Parameter:
     help: str = ""
     choices: tuple[str, ...] = ()
     is_backup: bool = False  # the value is a backup that the provider lists
+    resource: ResourceKind | None = None  # what the value identifies; `is_backup` implies BACKUP
 
     def get_error(self, value: Any) -> str:
         """Return an error message if `value` is invalid for this parameter, otherwise ""."""

@@ -40,6 +40,7 @@ from rollback_portal.sdk.contract import (
     Parameter,
     Provider,
     ProviderError,
+    ResourceKind,
     Reversibility,
     Risk,
     Verification,
@@ -50,7 +51,7 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 REDEPLOY = Action(
     name="redeploy",
     title="Redeploy a commit",
-    parameters=(Parameter("commit", "Commit", help="7 to 40 hex digits."),),
+    parameters=(Parameter("commit", "Commit", help="7 to 40 hex digits.", resource=ResourceKind.COMMIT),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Redeploy the newer commit. Data and environment variables are not affected.",
@@ -96,7 +97,8 @@ IMPORT = Action(
         Parameter(
             "snapshot",
             "Snapshot",
-            help="The ID of an export or a dashboard backup: the long number in the name of its ZIP file.",
+            help="The ID of an export or a dashboard backup: the long number in the name of its ZIP file. "
+            "Convex lists only the latest of each.",
             is_backup=True,
         ),
         Parameter(

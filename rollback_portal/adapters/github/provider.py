@@ -11,6 +11,7 @@ from rollback_portal.adapters.github import (
     branch_freeze,
     branch_reset,
     branches,
+    choices,
     comparison,
     deployment_status,
     issue_states,
@@ -25,6 +26,7 @@ from rollback_portal.adapters.github import (
 )
 from rollback_portal.adapters.github.client import API, get_repository_path, get_sha_error
 from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.capabilities.commits import CommitComparison
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
@@ -41,6 +43,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
     ProviderError,
+    ResourceKind,
     Verification,
     VerificationStatus,
 )
@@ -214,6 +217,10 @@ class GitHub(Provider):
         if call.action != "reset_branch":
             return None
         return self._read(access, branch_reset.preview_reset, call)
+
+    def list_choices(self, access: ConnectionConfig, kind: ResourceKind) -> Sequence[Choice]:
+        """List branches, or pull requests into the production branch. Raises ProviderError."""
+        return self._read(access, choices.list_choices, kind)
 
     def compare_commits(self, access: ConnectionConfig, live: str, target: str) -> CommitComparison:
         """List the commits and pull requests between two commits. Raises ProviderError."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from rollback_portal.sdk.command_lines import CommandLine
-from rollback_portal.sdk.declarations import Action, IdempotencyClass, Parameter, Risk
+from rollback_portal.sdk.declarations import Action, IdempotencyClass, Parameter, ResourceKind, Risk
 from rollback_portal.sdk.shared import code_hosts
 from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
 
@@ -31,7 +31,13 @@ ROLL_BACK = Action(
     title="Roll back an environment",
     parameters=(
         Parameter("environment", "Environment", help="The GitLab environment name, such as production."),
-        Parameter("commit", "Commit or tag", required=False, help="Defaults to the previous successful deployment."),
+        Parameter(
+            "commit",
+            "Commit or tag",
+            required=False,
+            help="Defaults to the previous successful deployment.",
+            resource=ResourceKind.COMMIT,
+        ),
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,

@@ -9,6 +9,7 @@ from typing import TypeVar
 from rollback_portal.adapters.gitlab import (
     branch_reset,
     branches,
+    choices,
     comparison,
     deploy_freeze,
     deployments,
@@ -28,6 +29,7 @@ from rollback_portal.adapters.gitlab.client import (
     normalise_config,
 )
 from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.capabilities.commits import CommitComparison
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
@@ -45,6 +47,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ProviderError,
     ResolvedParameters,
+    ResourceKind,
     Verification,
     VerificationStatus,
 )
@@ -195,6 +198,10 @@ class GitLab(Provider):
         if call.action != "reset_branch":
             return None
         return _call_following_redirect(access, lambda config: branch_reset.preview_reset(config, call))
+
+    def list_choices(self, access: ConnectionConfig, kind: ResourceKind) -> Sequence[Choice]:
+        """List branches, or merge requests into the production branch. Raises ProviderError."""
+        return _call_following_redirect(access, lambda config: choices.list_choices(config, kind))
 
     def compare_commits(self, access: ConnectionConfig, live: str, target: str) -> CommitComparison:
         """List the commits and merge requests between two commits. Raises ProviderError."""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
-from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.capabilities.choices import MAX_CHOICES, Choice
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_KEY_LENGTH = 256
@@ -46,3 +48,18 @@ def format_time_suffix(milliseconds: object) -> str:
 def fetch_flag(access: ConnectionConfig, flag: str) -> object:
     """Fetch a flag with its settings in the connection's environment. Raises ProviderError."""
     return API.read_json(access, get_flag_path(access, flag), f"Flag {flag}", {"env": get_environment_key(access)})
+
+
+def list_flags(access: ConnectionConfig) -> list[Choice]:
+    """List the newest flags with their states in the connection's environment. Raises ProviderError."""
+    environment = get_environment_key(access)
+    query = {"env": environment, "sort": "-creationDate", "limit": str(MAX_CHOICES)}
+    flags = dig(API.read_json(access, f"/api/v2/flags/{get_project_key(access)}", "The flag list", query), "items")
+    if not isinstance(flags, list):
+        raise ProviderError("Unexpected response from LaunchDarkly: expected a list of flags.")
+    return [
+        Choice(
+            str(dig(flag, "key")), detail=dig(flag, "name") or "", is_on=dig(flag, "environments", environment, "on")
+        )
+        for flag in flags
+    ]

@@ -22,8 +22,10 @@ from rollback_portal.adapters.launchdarkly.client import (
     SEMANTIC_PATCH_CONTENT_TYPE,
     fetch_flag,
     get_flag_path,
+    list_flags,
 )
 from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
@@ -46,6 +48,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ProviderError,
     ResolvedParameters,
+    ResourceKind,
     Reversibility,
     Risk,
 )
@@ -56,7 +59,11 @@ TOGGLE_OPTIONS = "--flag {flags} [--project {project_key}] [--environment {envir
 FLAGS_OFF = Action(
     name="flags_off",
     title="Turn off feature flags",
-    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys. An empty list makes no changes."),),
+    parameters=(
+        Parameter(
+            "flags", "Flags", kind="list", help="Flag keys. An empty list makes no changes.", resource=ResourceKind.FLAG
+        ),
+    ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Turn the same flags back on.",
@@ -140,6 +147,10 @@ class LaunchDarkly(Provider):
     def discover_resources(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """List the environments that the token can access. Raises ProviderError."""
         return environments.discover_environments(access)
+
+    def list_choices(self, access: ConnectionConfig, kind: ResourceKind) -> Sequence[Choice]:
+        """List the newest flags with their states. Raises ProviderError."""
+        return list_flags(access) if kind is ResourceKind.FLAG else ()
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check authentication, the project, the environment and its approval settings. Read-only."""

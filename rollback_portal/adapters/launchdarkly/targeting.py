@@ -36,6 +36,7 @@ from rollback_portal.sdk.contract import (
     Parameter,
     ProviderError,
     ResolvedParameters,
+    ResourceKind,
     Reversibility,
     Risk,
 )
@@ -45,7 +46,7 @@ RESTORE_TARGETING = Action(
     name="restore_targeting",
     title="Restore a flag's targeting",
     parameters=(
-        Parameter("flag", "Flag", help="The flag key."),
+        Parameter("flag", "Flag", help="The flag key.", resource=ResourceKind.FLAG),
         Parameter(
             "version",
             "Version",

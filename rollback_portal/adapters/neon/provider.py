@@ -39,6 +39,7 @@ from rollback_portal.sdk.contract import (
     Parameter,
     Provider,
     ResolvedParameters,
+    ResourceKind,
     Reversibility,
     Risk,
     Verification,
@@ -50,7 +51,12 @@ from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError
 
 RESTORE_POINT_PARAMETERS = (
     Parameter(
-        "time", "Time", kind="time", required=False, help="The time to restore to. Specify either a time or an LSN."
+        "time",
+        "Time",
+        kind="time",
+        required=False,
+        help="The time to restore to. Specify either a time or an LSN.",
+        resource=ResourceKind.RESTORE_TIME,
     ),
     Parameter("lsn", "LSN", required=False, help="The log sequence number to restore to, such as 0/1DE2850."),
 )

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
+from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, ResourceKind, Risk
 
 MAX_SUMMARY_LENGTH = 1024
-INCIDENT_PARAMETER = Parameter("incident", "Incident", help="The PagerDuty incident ID or number.")
+INCIDENT_PARAMETER = Parameter(
+    "incident", "Incident", help="The PagerDuty incident ID or number.", resource=ResourceKind.INCIDENT
+)
 INCIDENT_OR_KEY_PARAMETERS = (
     Parameter(
         "incident",
         "Incident",
         required=False,
         help="The PagerDuty incident ID or number. Leave blank to use the deduplication key.",
+        resource=ResourceKind.INCIDENT,
     ),
     Parameter("key", "Deduplication key", required=False, help="The key used to trigger the incident."),
 )

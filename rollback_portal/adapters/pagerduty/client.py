@@ -8,8 +8,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.capabilities.choices import MAX_CHOICES, Choice
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 OAUTH_TOKEN_PREFIXES = ("pdus+", "pdeu+")  # scoped OAuth tokens
 
@@ -82,6 +84,21 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
     key = str(dig(body, "incident", "incident_key") or "")
     details = str(dig(body, "incident", "body", "details") or "")
     return key.startswith(PORTAL_KEY_PREFIX) or details.endswith(SIGNATURE)
+
+
+def list_open_incidents(access: ConnectionConfig) -> list[Choice]:
+    """List the newest open incidents, of the connection's service if it has one. Raises ProviderError."""
+    service_id = access.settings.get("service_id") or None
+    query: Query = {"service_ids[]": service_id, "sort_by": "created_at:desc", "limit": MAX_CHOICES}
+    return [
+        Choice(
+            value=str(dig(incident, "id")),
+            label=f"#{dig(incident, 'incident_number')} {dig(incident, 'title')}",
+            timestamp=parse_timestamp(dig(incident, "created_at")),
+        )
+        for incident in _require_list(get_json(access, "/incidents", query, "The incident list"), "incidents")
+        if dig(incident, "status") != RESOLVED
+    ]
 
 
 def find_incident_by_key(access: ConnectionConfig, key: str) -> object:

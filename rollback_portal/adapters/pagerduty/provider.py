@@ -15,8 +15,9 @@ from rollback_portal.adapters.pagerduty.actions import (
     STATUS_UPDATE,
     TRIGGER,
 )
-from rollback_portal.adapters.pagerduty.client import REST_API
+from rollback_portal.adapters.pagerduty.client import REST_API, list_open_incidents
 from rollback_portal.adapters.pagerduty.webhooks import PagerDutyHook
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -30,6 +31,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     Provider,
+    ResourceKind,
     Verification,
     VerificationStatus,
 )
@@ -99,6 +101,10 @@ class PagerDuty(Provider):
         }
         error = validators[call.action](call) if call.action in validators else ""
         return (error,) if error else ()
+
+    def list_choices(self, access: ConnectionConfig, kind: ResourceKind) -> Sequence[Choice]:
+        """List the open incidents. Raises ProviderError."""
+        return list_open_incidents(access) if kind is ResourceKind.INCIDENT else ()
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Check the credentials, user and service without paging anyone."""

@@ -6,6 +6,7 @@ Source: PostHog/terraform-provider-posthog, internal/httpclient/feature_flags.go
 from __future__ import annotations
 
 from rollback_portal.adapters.posthog.client import API, paginate, project_path
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -18,6 +19,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Parameter,
     ProviderError,
+    ResourceKind,
     Reversibility,
     Risk,
 )
@@ -34,7 +36,11 @@ from rollback_portal.sdk.outcomes import (
 FLAGS_OFF = Action(
     name="flags_off",
     title="Turn off feature flags",
-    parameters=(Parameter("flags", "Flags", kind="list", help="Flag keys. An empty list changes nothing."),),
+    parameters=(
+        Parameter(
+            "flags", "Flags", kind="list", help="Flag keys. An empty list changes nothing.", resource=ResourceKind.FLAG
+        ),
+    ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Turn the flags back on.",
@@ -82,6 +88,13 @@ def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
     all_match = all(is_on == target_state for is_on in states.values())
     summary = "; ".join(f"{flag_key} is {'on' if is_on else 'off'}" for flag_key, is_on in states.items())
     return Observation(ObservedState.DESIRED if all_match else ObservedState.OTHER, f"In PostHog: {summary}.", states)
+
+
+def list_flags(access: ConnectionConfig) -> list[Choice]:
+    return [
+        Choice(key, detail=dig(flag, "name") or "", is_on=dig(flag, "active"))
+        for key, flag in _fetch_flags_by_key(access).items()
+    ]
 
 
 def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:

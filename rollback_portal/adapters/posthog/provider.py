@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 from rollback_portal.adapters.posthog import flags, measurements, outcomes, preflight
 from rollback_portal.adapters.posthog.client import API, paginate, project_path
+from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
     Action,
@@ -23,6 +24,7 @@ from rollback_portal.sdk.contract import (
     Outcome,
     Parameter,
     Provider,
+    ResourceKind,
     Risk,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig
@@ -91,6 +93,10 @@ class PostHog(Provider):
         if not errors and len(call.parameters.get("text", "")) > MAX_TEXT_LENGTH:
             return (f"The text must be at most {MAX_TEXT_LENGTH} characters.",)
         return errors
+
+    def list_choices(self, access: ConnectionConfig, kind: ResourceKind) -> Sequence[Choice]:
+        """List the flags with their states. Raises ProviderError."""
+        return flags.list_flags(access) if kind is ResourceKind.FLAG else ()
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Run the read-only connection check: one query and the resource lists."""

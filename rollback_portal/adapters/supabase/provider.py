@@ -40,6 +40,7 @@ from rollback_portal.sdk.contract import (
     Provider,
     ProviderError,
     ResolvedParameters,
+    ResourceKind,
     Risk,
     Verification,
     VerificationStatus,
@@ -79,7 +80,10 @@ CREATE_POINT = Action(
 RESTORE_TO_TIME = Action(
     name="restore_to_time",
     title="Restore the database to a point in time",
-    parameters=(Parameter("time", "Time", kind="time", help="Accurate to the second."), *SAFETY_COPY_PARAMETERS),
+    parameters=(
+        Parameter("time", "Time", kind="time", help="Accurate to the second.", resource=ResourceKind.RESTORE_TIME),
+        *SAFETY_COPY_PARAMETERS,
+    ),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="Load the dump, or use “restore_to_point” if there is a safety restore point.",

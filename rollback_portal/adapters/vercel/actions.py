@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rollback_portal.sdk.contract import Action, CommandLine, IdempotencyClass, Parameter, Reversibility, Risk
+from rollback_portal.sdk.contract import (
+    Action,
+    CommandLine,
+    IdempotencyClass,
+    Parameter,
+    ResourceKind,
+    Reversibility,
+    Risk,
+)
 
 ACCOUNT_OPTIONS = "--cwd --team -S -T -t"
 ROLLBACK_COMMAND = CommandLine(
@@ -90,7 +98,12 @@ REDEPLOY = Action(
     name="redeploy",
     title="Redeploy to production",
     parameters=(
-        Parameter("deployment", "Deployment", help="The ID of the production deployment to rebuild."),
+        Parameter(
+            "deployment",
+            "Deployment",
+            help="The ID of the production deployment to rebuild.",
+            resource=ResourceKind.DEPLOYMENT,
+        ),
         Parameter(
             "until",
             "Wait until",
@@ -114,7 +127,12 @@ BUILD = replace(
     name="build",
     title="Create a staged production build from a branch",
     parameters=(
-        Parameter("branch", "Branch", help="Builds the branch's latest commit. Promote the build with promote_build."),
+        Parameter(
+            "branch",
+            "Branch",
+            help="Builds the branch's latest commit. Promote the build with promote_build.",
+            resource=ResourceKind.BRANCH,
+        ),
     ),
     undo="No undo needed. The build receives no traffic until it is promoted.",
     changes_release=False,
@@ -132,13 +150,19 @@ RESTORE_VARIABLE = Action(
     name="roll_back_variable",
     title="Restore an environment variable",
     parameters=(
-        Parameter("variable", "Variable", help="The variable name, such as SHARE_SIGNING_KEY_ID."),
+        Parameter(
+            "variable",
+            "Variable",
+            help="The variable name, such as SHARE_SIGNING_KEY_ID.",
+            resource=ResourceKind.VARIABLE,
+        ),
         Parameter(
             "deployment",
             "Deployment",
             required=False,
             help="The ID of a deployment built with the value to restore. Defaults to the latest deployment built "
             "with a different value from the current one.",
+            resource=ResourceKind.DEPLOYMENT,
         ),
     ),
     risk=Risk.DISRUPTIVE,

@@ -17,7 +17,15 @@ from rollback_portal.sdk.contract import (
     Verification,
     VerificationStatus,
 )
-from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
+from rollback_portal.sdk.declarations import (
+    Action,
+    Check,
+    IdempotencyClass,
+    Parameter,
+    ResourceKind,
+    Reversibility,
+    Risk,
+)
 from rollback_portal.sdk.outcomes import sanitise_text
 
 CODE_ROLE = "code"
@@ -141,7 +149,7 @@ def _build_create_branch_action(terms: CodeHostTerms) -> Action:
         title="Create a branch from a tag",
         parameters=(
             Parameter("branch", "New branch", help="For example, hotfix/PP-12 or rollback/to-v1.2.3."),
-            Parameter("source", "Tag or commit", help="Tag name or commit SHA."),
+            Parameter("source", "Tag or commit", help="Tag name or commit SHA.", resource=ResourceKind.COMMIT),
         ),
         risk=Risk.SAFE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
@@ -174,7 +182,12 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
                 "New branch",
                 help=f"For example, rollback/to-v1.2.3. Open a {terms.request_noun} for this branch in a later step.",
             ),
-            Parameter("commit", "Commit or tag", help="Commit to restore. All later changes are reverted."),
+            Parameter(
+                "commit",
+                "Commit or tag",
+                help="Commit to restore. All later changes are reverted.",
+                resource=ResourceKind.COMMIT,
+            ),
         ),
         usual_seconds=4,
     )
@@ -182,7 +195,9 @@ def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         name="reset_branch",
         title="Force-reset a branch",
         parameters=(
-            Parameter("commit", "Commit or tag", help="Commit or tag to reset the branch to."),
+            Parameter(
+                "commit", "Commit or tag", help="Commit or tag to reset the branch to.", resource=ResourceKind.COMMIT
+            ),
             OPTIONAL_BRANCH_PARAMETER,
         ),
         risk=Risk.DESTRUCTIVE,
@@ -245,7 +260,15 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         open_action,
         name="revert_pull_request",
         title=f"Revert a {noun}",
-        parameters=(Parameter("pull_request", title, kind="number", help="Number of the merged request to revert."),),
+        parameters=(
+            Parameter(
+                "pull_request",
+                title,
+                kind="number",
+                help="Number of the merged request to revert.",
+                resource=ResourceKind.MERGED_PULL_REQUEST,
+            ),
+        ),
         usual_seconds=5,
         commands=(_build_revert_command(terms),),
         creates="pull_request",
@@ -260,14 +283,18 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
                 kind="number",
                 required=False,
                 help="Request number. Alternatively, use one of the next two fields.",
+                resource=ResourceKind.OPEN_PULL_REQUEST,
             ),
-            Parameter("branch", "Branch", required=False, help="Source branch of the request."),
+            Parameter(
+                "branch", "Branch", required=False, help="Source branch of the request.", resource=ResourceKind.BRANCH
+            ),
             Parameter(
                 "reverts",
                 "Reverted request",
                 kind="number",
                 required=False,
                 help="Number of the request being reverted.",
+                resource=ResourceKind.MERGED_PULL_REQUEST,
             ),
             Parameter("method", "Merge method", kind="choice", required=False, choices=("merge", "squash", "rebase")),
         ),

@@ -13,7 +13,7 @@ from psycopg import sql
 
 from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS, MigrationTool, find_tool
 from rollback_portal.sdk.check_support import unknown_result
-from rollback_portal.sdk.declarations import Check, Parameter
+from rollback_portal.sdk.declarations import Check, Parameter, ResourceKind
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.results import CheckResult
 
@@ -36,6 +36,7 @@ MIGRATION_PARAMETER = Parameter(
     "migration",
     "Migration",
     help="Name in the migration history table, such as 20250118_split_view or shop.0003_carts.",
+    resource=ResourceKind.MIGRATION,
 )
 MIGRATION_APPLIED_CHECK = Check("migration_applied", "Migration is applied", (MIGRATION_PARAMETER,))
 MIGRATION_REVERTED_CHECK = Check(
