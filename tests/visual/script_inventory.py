@@ -39,6 +39,7 @@ SCRIPT_MARKUP = {
     "dialog-links": "data-dialog-link",
     "elapsed-time": "<elapsed-time",
     "import-choices": 'id="import"',
+    "input-picker": "js/input-picker.js",
     "insert-placeholder": "data-insert",
     "keep-open": "data-ballot",
     "lazy-tabs": "data-lazy-tabs",

@@ -49,6 +49,8 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
     may_propose(request.person, environment).raise_if_denied()
 
     page = ProposalPage(Submission(request, [environment], incident, alert))
+    if "choices" in request.GET:
+        return page.render_choices(request.GET["choices"])
     if request.method != "POST" or page.form.is_refresh:  # changing a field posts the form only to refresh it
         return page.render()
     # Submitting may also declare an incident or add this environment to one, which needs its own permission.

@@ -13,6 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.core.exceptions import NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment, Reservation
 from apps.deployments.permissions import get_release_visibility
@@ -40,7 +41,7 @@ from apps.releases.targets import (
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.run_changes import add_run_changes
-from apps.rollbacks.planning import backup_choices, repair_step
+from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.applicable_steps import (
     RevertedChanges,
     build_condition_facts,
@@ -68,6 +69,7 @@ from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
+from apps.rollbacks.views.proposal_pickers import build_pickers, render_choices
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import build_summary_context
 from apps.web.requests import Request
@@ -148,6 +150,13 @@ class ProposalPage:
             context |= self._build_plan_context(self.selected, preview)
         return render(self.request, "rollbacks/new.html", context, status=422 if error else 200)
 
+    def render_choices(self, input_name: str) -> HttpResponse:
+        """Render the choices for an input of the selected playbook. Raises `NotFoundError` if it has no picker."""
+        pickers = build_pickers(self.submission, self.selected.definition) if self.selected else {}
+        if input_name not in pickers:
+            raise NotFoundError("Not found.")
+        return render_choices(self.submission, pickers[input_name])
+
     def _build_environment_context(self) -> dict[str, object]:
         """Return the environment's health and queue, and links for also rolling back others that run its release."""
         environment = self.environment
@@ -214,12 +223,24 @@ class ProposalPage:
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
             "steps": preview_steps(definition, facts),
-            "inputs": _build_input_fields(incident, definition, self.form),
+            **self._build_inputs_context(definition, inputs),
             "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
             "time_zone": timezone.get_current_timezone_name(),
             "reservations": _list_conflicting_reservations(definition, incident, self.request),
             "dry_run_url": self._get_dry_run_url(preview),
         }
+
+    def _build_inputs_context(self, definition: Definition, inputs: dict[str, object]) -> dict[str, object]:
+        """Return the inputs' fields. A required input that has a picker gets a card at the top of the page."""
+        pickers = build_pickers(self.submission, definition)
+        cards, fields = [], []
+        for spec in mark_required_inputs(definition, inputs).inputs:
+            field = {"spec": spec, "value": self.form.get_input_text(spec), "picker": pickers.get(spec.name)}
+            if spec.required and spec.name in pickers:
+                cards.append(field)
+            else:
+                fields.append(field)
+        return {"picker_cards": cards, "inputs": fields}
 
     def _build_effects_context(
         self, preview: ProposalPreview, applicable: Definition, schema_verdict: SchemaVerdict | None
@@ -390,15 +411,3 @@ def _find_unfinished_run(incident: Incident) -> Rollback | None:
 def _list_input_specs(definition: Definition, inputs: dict[str, object]) -> list[Input]:
     """Return the inputs for both the default and the current values, so that the fields stay in place on the page."""
     return [spec for values in ({}, inputs) for spec in mark_required_inputs(definition, values).inputs]
-
-
-def _build_input_fields(incident: Incident, definition: Definition, form: ProposalForm) -> list[dict[str, object]]:
-    backups = backup_choices.fetch_backups(incident.environment, definition)
-    return [
-        {
-            "spec": input_spec,
-            "value": form.get_input_text(input_spec),
-            "backups": backups.get(input_spec.name, []),
-        }
-        for input_spec in mark_required_inputs(definition, form.read_inputs(definition)).inputs
-    ]

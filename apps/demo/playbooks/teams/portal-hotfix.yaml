@@ -35,7 +35,7 @@ preconditions:
 approvals: {any_of: [incident-commander, technical-lead], due_minutes: 15}
 
 inputs:
-  issue: {title: "Linear issue ID", required: true}
+  issue: {title: "Hotfix name (one word, or the Linear issue)", required: true}
 
 steps:
   - name: Branch from the production tag            # an existing branch from that tag is reused

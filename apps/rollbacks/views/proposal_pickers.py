@@ -1,0 +1,168 @@
+"""The pickers for a proposal's inputs. Each list has its own request, so a slow provider cannot delay the form."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from django.http import HttpResponse
+from django.shortcuts import render
+from django.utils import timezone
+
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.playbooks.definition import Definition, Input, InputKind
+from apps.rollbacks.planning.input_choices import ChoiceSource, fetch_choices, find_choice_sources, get_released_at
+from apps.rollbacks.views.proposal_origin import build_proposal_url
+from apps.rollbacks.views.proposal_submission import Submission
+from rollback_portal.sdk.capabilities.choices import MAX_CHOICES, Choice
+from rollback_portal.sdk.contract import ResourceKind
+
+MAX_VISIBLE_ROWS = 4
+AXIS_MARGIN = 0.08  # of the time span, before the earliest point
+RESTORE_KINDS = frozenset({ResourceKind.BACKUP, ResourceKind.RESTORE_TIME})
+FLAG_STATE_BY_ACTION = {"flags_off": False, "flags_on": True}
+FLAG_LABELS = {True: "On", False: "Off", None: "Unknown"}
+HEADINGS = {
+    ResourceKind.BACKUP: "Choose a snapshot",
+    ResourceKind.RESTORE_TIME: "Choose a restore point",
+    ResourceKind.FLAG: "Choose feature flags",
+    ResourceKind.MERGED_PULL_REQUEST: "Choose a merged change",
+    ResourceKind.OPEN_PULL_REQUEST: "Choose a change to merge",
+    ResourceKind.BRANCH: "Choose a branch",
+    ResourceKind.COMMIT: "Choose a release's commit",
+    ResourceKind.DEPLOYMENT: "Choose a deployment",
+    ResourceKind.MIGRATION: "Choose a migration",
+    ResourceKind.VARIABLE: "Choose a variable",
+    ResourceKind.INCIDENT: "Choose an incident",
+}
+
+
+@dataclass(frozen=True)
+class Picker:
+    spec: Input
+    source: ChoiceSource
+    proposal_url: str
+
+    @property
+    def url(self) -> str:
+        return f"{self.proposal_url}&choices={self.spec.name}"
+
+    @property
+    def heading(self) -> str:
+        return HEADINGS[self.source.kind]
+
+    @property
+    def is_multiple(self) -> bool:
+        return self.spec.kind is InputKind.LIST
+
+
+@dataclass(frozen=True)
+class ChoiceRow:
+    """A choice as it is listed. `loss` is set for a restore point, and `flag_change` for a flag."""
+
+    choice: Choice
+    is_in_release: bool
+    flag_change: str
+    loss: timedelta | None
+
+
+@dataclass(frozen=True)
+class TimeAxis:
+    """The axis that is shown while `row` is selected. Positions are percentages, and negative before `start`."""
+
+    row: ChoiceRow | None
+    start: datetime
+    points: list[float]
+    selection: float | None
+    incident: float | None
+    release: float | None
+
+
+def build_pickers(submission: Submission, definition: Definition) -> dict[str, Picker]:
+    """Return the pickers by input name. Everything but restore points is internal detail."""
+    environment = submission.environments[0]
+    sources = find_choice_sources(environment, definition)
+    url = build_proposal_url([environment], kind=definition.kind, playbook=definition.slug, **submission.origin_params)
+    return {
+        spec.name: Picker(spec, source, url)
+        for spec in definition.inputs
+        if (source := sources.get(spec.name))
+        and not spec.choices
+        and (source.kind in RESTORE_KINDS or may(submission.person, SEE_INTERNAL, environment))
+    }
+
+
+def render_choices(submission: Submission, picker: Picker) -> HttpResponse:
+    """Render a picker's list, with the live release's items first. Without JavaScript, it is a page of links."""
+    source = picker.source
+    environment = submission.environments[0]
+    live = environment.live
+    is_start_known = submission.alert or not submission.declares_incident
+    started_at = submission.incident.started_at if is_start_known else None
+    listing = fetch_choices(source, environment, by=submission.person, incident_started_at=started_at)
+    now = timezone.now()
+    rows = [
+        ChoiceRow(
+            choice,
+            is_in_release=choice.value in listing.release_values,
+            flag_change=_describe_flag_change(choice, source.action) if source.kind is ResourceKind.FLAG else "",
+            loss=now - min(choice.timestamp, now) if choice.timestamp and source.kind in RESTORE_KINDS else None,
+        )
+        for choice in listing.choices
+    ]
+    rows = sorted(rows, key=lambda row: not row.is_in_release)[:MAX_CHOICES]
+    context: dict[str, object] = {
+        "picker": picker,
+        "rows": rows,
+        "first_rows": rows[:MAX_VISIBLE_ROWS],
+        "more_rows": rows[MAX_VISIBLE_ROWS:],
+        "is_truncated": len(rows) == MAX_CHOICES,
+        "problem": listing.problem,
+        "live": live,
+        "started_at": started_at,
+    }
+    if rows and source.kind in RESTORE_KINDS:
+        released_at = get_released_at(live) if live else None
+        context["axes"] = [_build_axis(row, rows, started_at, released_at, now) for row in (None, *rows)]
+    if started_at and source.kind is ResourceKind.BACKUP:
+        earlier_rows = (row for row in rows if row.choice.timestamp and row.choice.timestamp < started_at)
+        context["last_before_incident"] = next(earlier_rows, None)
+    if submission.request.headers.get("HX-Request"):
+        return render(submission.request, "rollbacks/proposal/_choices.html", context)
+    return render(submission.request, "rollbacks/proposal/choices.html", context)
+
+
+def _describe_flag_change(flag: Choice, action: str) -> str:
+    current = FLAG_LABELS[flag.is_on]
+    desired = FLAG_STATE_BY_ACTION.get(action)
+    if desired is None:
+        return current
+    return f"Already {current.lower()}" if flag.is_on is desired else f"{current} → {FLAG_LABELS[desired]}"
+
+
+def _build_axis(
+    selected: ChoiceRow | None,
+    rows: Sequence[ChoiceRow],
+    started_at: datetime | None,
+    released_at: datetime | None,
+    now: datetime,
+) -> TimeAxis:
+    """Return an axis that ends now, and covers the visible rows, the selected one and the incident's start."""
+    times = [row.choice.timestamp for row in rows[:MAX_VISIBLE_ROWS] if row.choice.timestamp]
+    selected_at = selected.choice.timestamp if selected else None
+    earliest = min([*times, selected_at or now, started_at or now, now - timedelta(minutes=1)])
+    start = earliest - (now - earliest) * AXIS_MARGIN
+
+    def locate(time: datetime) -> float:
+        return round(100 * (min(time, now) - start) / (now - start), 2)
+
+    return TimeAxis(
+        row=selected,
+        start=start,
+        points=[locate(time) for time in times],
+        selection=locate(selected_at) if selected_at else None,
+        incident=locate(started_at) if started_at else None,
+        release=locate(released_at) if released_at else None,
+    )
