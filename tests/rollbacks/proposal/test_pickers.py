@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
-from apps.accounts.grants import create_group
+from apps.accounts.grants import create_group, sync_permissions
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import PROPOSE, SEE, SEE_INTERNAL
 from apps.deployments.models import Deployment, EnvironmentConnection
@@ -142,6 +142,7 @@ def test_permissions_limit_the_list(scenario):
         )
         role.group = create_group(role)
         role.save()
+        sync_permissions([role])
         return PersonFactory(organisation=scenario.organisation, roles=[slug])
 
     url = publish(scenario)
