@@ -242,7 +242,6 @@ def _build_revert_command(terms: CodeHostTerms) -> CommandLine:
 
 def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
     noun = terms.request_noun
-    title = noun.capitalize()
     open_action = replace(
         _build_create_branch_action(terms),  # for its risk, timing, roles and `creates`
         name="open_pull_request",
@@ -263,7 +262,7 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         parameters=(
             Parameter(
                 "pull_request",
-                title,
+                noun.capitalize(),
                 kind="number",
                 help="Number of the merged request to revert.",
                 resource=ResourceKind.MERGED_PULL_REQUEST,
@@ -273,13 +272,17 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         commands=(_build_revert_command(terms),),
         creates="pull_request",
     )
-    merge_action = Action(
+    return revert_action, open_action, _build_merge_action(noun)
+
+
+def _build_merge_action(noun: str) -> Action:
+    return Action(
         name="merge_pull_request",
         title=f"Merge a {noun}",
         parameters=(
             Parameter(
                 "pull_request",
-                title,
+                noun.capitalize(),
                 kind="number",
                 required=False,
                 help="Request number. Alternatively, use one of the next two fields.",
@@ -306,7 +309,6 @@ def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
         changes_release=True,
         roles=(CODE_ROLE,),
     )
-    return revert_action, open_action, merge_action
 
 
 def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
