@@ -1,5 +1,7 @@
 """One deployment at the host is one row, however and whenever it is registered."""
 
+import html
+import re
 from dataclasses import replace
 from datetime import timedelta
 
@@ -17,7 +19,7 @@ from apps.releases.views.service_page import get_traffic_split
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
-from tests.deployments.conftest import make_api_client
+from tests.deployments.conftest import make_api_client, make_browser
 from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
 
 __all__ = ["hosting"]
@@ -309,3 +311,13 @@ def test_registration_does_not_inherit_a_rollback_on_the_time_alone(hosting):
 
     assert (fix.confirmed, fix.rolled_back_by) == (False, "")
     assert Deployment.objects.get(pk=bad.pk).rolled_back_by
+
+
+def test_selecting_an_unregistered_release_fills_in_its_version(hosting, ivo, monkeypatch):
+    monkeypatch.setattr("apps.releases.views.services.fetch_host_report", hosting.build_report)
+    hosting.style = "compose"
+    hosting.deploy("v1.0.0")
+    browser = make_browser(ivo)
+    url = f"/services/{hosting.environment.service.slug}/{hosting.environment.name}/deployments/new/"
+    query = html.unescape(re.search(r'href="(\?reference=[^"]*)"', browser.get(url).text)[1])
+    assert browser.get(url + query).context["form"]["version"].value() == "v1.0.0"
