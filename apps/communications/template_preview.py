@@ -30,6 +30,7 @@ from apps.status_pages.models import Route, RouteTiming, StatusPage, Update
 from apps.status_pages.status_page import list_entries
 from apps.status_pages.subscribers import build_update_email
 from apps.status_pages.updates import (
+    DEFAULT_CADENCE_MINUTES,
     MAX_TEXT_LENGTH,
     VISIBLE_AUDIENCES,
     MessageTemplate,
@@ -81,6 +82,8 @@ class TemplateRenderer:
         """Build a sample status update from the template. It is only previewed, so nothing is saved."""
         now = timezone.now()
         cadence = self.definition.update_cadence_minutes
+        if not cadence and template.audience != Visibility.INTERNAL:
+            cadence = DEFAULT_CADENCE_MINUTES[str(self.values["incident.severity"])]
         title = str(self.values["incident.title"])
         incident = Incident(id=SAMPLE_INCIDENT_ID, organisation=self.organisation, title=title)
         return Update(

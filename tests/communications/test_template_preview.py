@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from apps.communications.incidents.routes import create_route
@@ -49,6 +51,10 @@ def preview(organisation, text, audience="internal", **fields):
     return TemplateRenderer(organisation, parse(CONTENT)).render(Message("", Audience(audience), text, **fields))
 
 
+def mask_times(text):
+    return re.sub(r"(?<=Next update by ).*", "TIME", text)
+
+
 @pytest.mark.django_db(transaction=True)
 def test_preview_equals_what_is_sent(incident, ian, amy, chat, provider_simulators):
     organisation = incident.organisation
@@ -61,8 +67,9 @@ def test_preview_equals_what_is_sent(incident, ian, amy, chat, provider_simulato
     consume_events()
     slack, email, *_ = preview(organisation, HOSTILE_TEXT, "stakeholder").renderings
     assert (slack.delivery, email.delivery) == ("enabled", "enabled")
-    assert slack.text == chat_rule.notifications.get().text
-    assert (email.subject, email.text) == mail_rule.notifications.values_list("subject", "text").get()
+    assert mask_times(slack.text) == mask_times(chat_rule.notifications.get().text)
+    sent_email = mail_rule.notifications.get()
+    assert (email.subject, mask_times(email.text)) == (sent_email.subject, mask_times(sent_email.text))
     assert not chat_rule.notifications.get().mentions
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -16,6 +17,7 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import load_plan
+from apps.status_pages.updates.data_loss import draft_data_loss_update
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
@@ -100,6 +102,7 @@ def test_neon_branch_is_previewed_backed_up_and_restored(scenario: Scenario, the
         "restore",
         "delete_branch",
     ]
+    assert "between the backup and" in draft_data_loss_update(scenario.incident)  # an LSN has no known time
 
 
 def test_restore_outside_retention_window_is_rejected_at_proposal(scenario: Scenario) -> None:
@@ -121,6 +124,8 @@ def test_supabase_project_is_backed_up_restored_and_healthy(scenario: Scenario, 
     database_state = scenario.outside.run_action("supabase", "look", organisation="motion-mavericks")
     assert "v2.31.0" not in database_state["holds"]
     assert database_state["restores"] == 1
+    window = r"We restored data from a backup\. Changes made between \d.+ and \d.+ are missing\."
+    assert re.fullmatch(window, draft_data_loss_update(scenario.incident))
 
 
 @pytest.mark.parametrize(
