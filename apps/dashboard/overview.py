@@ -234,7 +234,7 @@ def _build_stored_rank() -> Case:
     suspected_releases = Incident.objects.active().filter(drill__isnull=True).values("suspect__release")
     # A past incident's cause may have been cleared since. Its status is expensive, so compute it only for those.
     was_blamed = Q(live__release__in=Incident.objects.exclude(suspect__release=None).values("suspect__release"))
-    live_status = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live"))).values("target_status")
+    live_status = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live"))).values_list(F("target_status"))
     is_incident_cause = Exact(Subquery(live_status), TargetStatus.INCIDENT_CAUSE.value)
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),

@@ -35,6 +35,7 @@ from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.models import Update
+from apps.status_pages.updates import NOT_SCHEDULED
 from apps.status_pages.updates import lifecycle as updates
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import ignoring_events
@@ -197,7 +198,7 @@ class HistoryReplay:
                 audience=Visibility.PUBLIC,
                 text=text,
                 phase=phase,
-                next_update_minutes=updates.NOT_SCHEDULED,
+                next_update_minutes=NOT_SCHEDULED,
             )
         Update.objects.filter(pk=update.pk).update(created_at=timestamp, routed_at=timestamp, mailed_at=timestamp)
 
