@@ -66,7 +66,7 @@ def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) ->
     rollback = scenario.propose(FLAGS_ONLY)
     worker.write_heartbeat()
     page_before = get_run_page(scenario, rollback)
-    assert "<b>share-signing-v2</b> <span>Off</span>" in page_before
+    assert "<b>share-signing-v2</b> <span>On → Off</span>" in page_before
     assert not names_target(scenario, rollback)
     assert "Approve flag change" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
