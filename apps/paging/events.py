@@ -14,6 +14,6 @@ PAGE_UNANSWERED = register_event_kind("page.unanswered", "No one on call acknowl
 PAGE_UNDELIVERED = register_event_kind("page.undelivered", "No one on call could be reached: {title}")
 PAGE_EXHAUSTED = register_event_kind("page.exhausted", "The page reached its limit of {limit} repeats: {title}")
 PAGE_ANSWERED_BY_COMMAND = register_event_kind(
-    "page.answered_by_command", "Stopped paging because {name}, who was paged, is now the commander: {title}"
+    "page.answered_by_command", "Stopped paging because {name} is now the commander: {title}"
 )
 PAGE_RESOLVED = register_event_kind("page.resolved", "Closed the page because {because}: {title}")

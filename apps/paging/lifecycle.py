@@ -211,17 +211,27 @@ def review(page: Page) -> None:
 
 
 def _acknowledge_for_commander(page: Page) -> bool:
-    """Acknowledge the page if one of its recipients has taken command since. Being assigned it shows no response."""
+    """Acknowledge the page if a user who can answer it has taken command since. Being assigned it shows no response."""
     commander = page.incident.commander
-    if commander is None or not page.notifications.filter(person=commander).exists():
+    if commander is None:
+        return False
+    is_recipient = page.notifications.filter(person=commander).exists()
+    if not is_recipient and not _can_answer_for_on_call(commander, page):
         return False
     takeovers = Event.objects.filter(incident=page.incident, kind=COMMAND_TAKEN.name, actor=commander)
-    if not takeovers.filter(occurred_at__gte=page.triggered_at).exists():
+    known_since = page.triggered_at if is_recipient else page.routed_at  # a merge may have added the page later
+    if not takeovers.filter(occurred_at__gte=known_since).exists():
         return False
     _mark_acknowledged(page, commander)
     details = {"name": commander.name, "title": page.title}
     record_event(events.PAGE_ANSWERED_BY_COMMAND, page, details, by=SYSTEM, incident=page.incident)
     return True
+
+
+def _can_answer_for_on_call(commander: Person, page: Page) -> bool:
+    """Exclude the commander's own call for help, and pages for other environments, which may need another team."""
+    is_for_primary_environment = page.environment_id == page.incident.environment_id
+    return is_for_primary_environment and page.sender_id != commander.pk and bool(may_acknowledge(commander, page))
 
 
 def transfer_to_survivor(duplicate: Incident, survivor: Incident) -> None:

@@ -8,7 +8,7 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.incidents.lifecycle import resolve
+from apps.incidents.lifecycle import resolve, take_command
 from apps.incidents.lifecycle.merging import merge
 from apps.paging import lifecycle
 from apps.paging.manual_paging import send_page
@@ -224,3 +224,11 @@ def test_declaration_option_follows_the_severity_until_the_user_changes_it(team,
     assert not is_checked(severity="P0", resolved_at="2026-01-01T10:00")
     team.schedule(secondary=None, manager=None)
     assert not is_checked(severity="P0")
+
+
+def test_taking_command_leaves_calls_for_help_open(team, incident):
+    send_page(incident, by=team.manager, target=None)
+    send_page(incident, by=team.primary, target=team.secondary)
+    take_command(incident, by=team.manager)
+    run_workers()
+    assert Page.objects.triggered().count() == 2

@@ -85,19 +85,16 @@ def test_dismissal_spares_other_alerts(team):
     assert list(Page.objects.triggered()) == [other_page]
 
 
-def test_command_stops_only_earlier_pages_of_its_recipient(team, pagerduty):
+def test_command_stops_only_earlier_pages_of_the_primary_environment(team, pagerduty):
     page = team.page()
     other_page = team.page("Billing is down", team.add_environment("billing", paging=pagerduty))
     merge(other_page.incident, page.incident, by=team.manager)
-    incidents.take_command(page.incident, by=team.manager)
-    run_workers()
-    assert Page.objects.triggered().count() == 2
     incidents.assign_command(page.incident, by=team.manager, commander=team.primary)
     run_workers()
     assert Page.objects.triggered().count() == 2, "the primary may be asleep"
     incidents.take_command(page.incident, by=team.manager)
-    incidents.take_command(page.incident, by=team.primary)
     run_workers()
+    assert Page.objects.get(pk=page.pk).acknowledged_by == team.manager
     assert list(Page.objects.triggered()) == [other_page]
     assert team.page("Orders are down").state == "triggered"
 
