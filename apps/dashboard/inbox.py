@@ -31,6 +31,7 @@ from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import Notification
 from apps.paging.models import Page
 from apps.paging.status import list_recipients
+from apps.postmortems.review_requests import list_requested_reviews
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import ReadinessState
 from apps.rollbacks.models import Rollback
@@ -132,6 +133,7 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         other_tasks += _iter_failing_channels(person)
         other_tasks += _iter_readiness_problems(overview, person)
         other_tasks += _iter_break_glass_reviews(person)
+        other_tasks += _iter_postmortem_reviews(person)
         other_tasks += _iter_expiring_tokens(person)
         follow_ups += _iter_reviews_and_drills(ownership)
         other_tasks += sorted(follow_ups, key=lambda task: task.due_at or NO_DEADLINE)[:MAX_FOLLOW_UPS]
@@ -344,6 +346,12 @@ def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:
         yield Task("open", session.title, str(session.environment), session.get_absolute_url(), "Review session")
     if review := find_rule_review(person):
         yield Task("open", "Review the emergency rule", review.reason, reverse("rules:rules"), "Review rule")
+
+
+def _iter_postmortem_reviews(person: Person) -> Iterator[Task]:
+    for postmortem in list_requested_reviews(person):
+        subject = f"{postmortem.incident.reference} {postmortem.incident.title}"
+        yield Task("open", "Post-mortem review requested", subject, postmortem.get_absolute_url(), "Review")
 
 
 def _list_checklist_tasks(overview: Overview, ownership: Ownership) -> tuple[list[Task], list[Task]]:

@@ -61,6 +61,13 @@ def request_review(postmortem: Postmortem, *, by: Person, reviewer: Person) -> N
     )
 
 
+def list_requested_reviews(reviewer: Person) -> list[Postmortem]:
+    """Return the drafts that the user was asked to review and still can, oldest incident first."""
+    drafts = Postmortem.objects.filter(requested_reviewer=reviewer, state=PostmortemState.DRAFT)
+    drafts = drafts.select_related("incident").order_by("incident__number")
+    return [postmortem for postmortem in drafts if _can_review(reviewer, postmortem)]
+
+
 def _can_review(person: Person, postmortem: Postmortem) -> bool:
     incident = postmortem.incident
     if not (can_see(person, incident) and may(person, SEE_INTERNAL, incident)):

@@ -6,7 +6,7 @@ import pytest
 
 from apps.core.clock import database_now
 from apps.notifications.models import Notification
-from apps.postmortems import lifecycle
+from apps.postmortems import lifecycle, review_requests
 from apps.postmortems.models import Postmortem
 from apps.timeline.consumers import consume_events
 from tests.editor_pages import EditorPage
@@ -79,3 +79,14 @@ def test_requested_reviewer_is_notified_once_and_can_review(browser_for, inciden
     reviewer_page = browser_for(tom).get(url).text
     assert "The key" in reviewer_page
     assert "Mark as reviewed" in reviewer_page
+
+
+def test_requested_review_is_in_the_reviewers_inbox_until_done(browser_for, incident, ian, tom):
+    postmortem = lifecycle.start(incident, by=ian)
+    inbox_url, title = "/now/pending-actions/", "Post-mortem review requested"
+    review_requests.request_review(postmortem, by=ian, reviewer=tom)
+    assert title in browser_for(tom).get(inbox_url).text
+    assert title not in browser_for(ian).get(inbox_url).text
+
+    lifecycle.review(postmortem, by=tom, number=1)
+    assert title not in browser_for(tom).get(inbox_url).text
