@@ -36,11 +36,15 @@ def test_only_external_update_clears_next_update_deadline(incident, ian):
     assert incident.next_update_at is None
 
 
-@pytest.mark.parametrize("fields", [{}, {"next_update_minutes": None}])
-def test_update_without_interval_uses_the_severity_default(incident, ian, api_client_for, fields):
-    api_client_for(ian).post(f"/incidents/{incident.pk}/updates", {"audience": "public", "text": "One", **fields})
+@pytest.mark.parametrize("minutes", [None, 0])
+def test_only_an_explicit_interval_removes_the_deadline(incident, ian, api_client_for, minutes):
+    api, path = api_client_for(ian), f"/incidents/{incident.pk}/updates"
+    api.post(path, {"audience": "public", "text": "One"})
     incident.refresh_from_db()
     assert round((incident.next_update_at - incident.updates.get().created_at) / timedelta(minutes=1)) == 30
+    api.post(path, {"audience": "public", "text": "Two", "next_update_minutes": minutes})
+    incident.refresh_from_db()
+    assert incident.next_update_at is None
 
 
 def test_internal_update_does_not_move_customer_deadline(incident, ian):

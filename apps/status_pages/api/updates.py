@@ -26,6 +26,7 @@ from apps.status_pages.permissions import may_post_update
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
+from apps.status_pages.updates.deadline import NOT_SCHEDULED
 from apps.status_pages.updates.message_templates import render_template
 from apps.status_pages.updates.posting import get_updates
 from apps.timeline.models import Visibility
@@ -68,8 +69,8 @@ class NewUpdate(rest_api.Body):
     )
     next_update_minutes: rest_api.Minutes | None = Field(
         None,
-        description="Minutes until the next update (1 to 10080), or 0 for no deadline. "
-        "Defaults to the interval of the template's playbook, or else of the severity",
+        description="Minutes until the next update (1 to 10080), or 0 or null for no deadline. "
+        "If omitted, the interval of the template's playbook, or else of the severity",
     )
     channel: str | None = Field(
         None, description="Chat channel for internal updates. Defaults to the template's channel"
@@ -148,6 +149,7 @@ def create_update(
     text = body.text
     channel = body.channel
     subject = body.subject
+    minutes = (body.next_update_minutes or NOT_SCHEDULED) if "next_update_minutes" in body.model_fields_set else None
     if not text and body.template:
         template = render_template(incident, body.template)
         if template.problem:
@@ -161,13 +163,13 @@ def create_update(
             channel = template.channel
         if subject is None:
             subject = template.subject
-        if body.next_update_minutes is None and template.audience != Visibility.INTERNAL and not incident.resolved_at:
-            body = body.model_copy(update={"next_update_minutes": template.cadence_minutes})
+        if minutes is None and template.audience != Visibility.INTERNAL and not incident.resolved_at:
+            minutes = template.cadence_minutes
     if not text:
         raise InvalidInputError("Either text or template is required.", field="text")
 
     # The decorator runs the returned function in a transaction.
-    return lambda: _post_update(request, incident, body, text, channel or "", subject or "")
+    return lambda: _post_update(request, incident, body, text, channel or "", subject or "", minutes)
 
 
 @router.put(
@@ -204,14 +206,14 @@ def exclude_from_status_page(
 
 
 def _post_update(
-    request: Request, incident: Incident, body: NewUpdate, text: str, channel: str, subject: str
+    request: Request, incident: Incident, body: NewUpdate, text: str, channel: str, subject: str, minutes: int | None
 ) -> Status[StatusUpdateResponse | PendingUpdateResponse]:
     outcome = lifecycle.post_to_audiences(
         incident,
         body.audiences if body.audience is None else [body.audience, *body.audiences],
         by=request.actor,
         text=text,
-        next_update_minutes=body.next_update_minutes,
+        next_update_minutes=minutes,
         phase=body.phase,
         channel=channel,
         subject=subject,
