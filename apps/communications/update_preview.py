@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from uuid import UUID
 
 from apps.communications.channels import format_channel_name
 from apps.communications.incidents import routes
+from apps.incidents.impact import get_environments
+from apps.incidents.models import Incident
 from apps.notifications.formats import get_message_role
 from apps.notifications.outbox import sanitise_body, sanitise_subject
 from apps.playbooks.editor import Channel, Delivery, MessagePreview, Rendering
@@ -20,6 +23,7 @@ from rollback_portal.text import format_count
 class Recipients:
     """Who is notified when an update is published."""
 
+    visible_service_ids: set[UUID]  # the rules of other services are counted, but not named
     subscriber_emails: set[str] = field(default_factory=set)
     rules: set[Route] = field(default_factory=set)
     channel: str = ""  # a named chat channel that no rule posts in
@@ -42,7 +46,9 @@ class Recipients:
 
     @property
     def labels(self) -> list[str]:
-        labels = sorted(rule.name for rule in self.rules)
+        labels = sorted(rule.name for rule in self.rules if rule.service_id in {None, *self.visible_service_ids})
+        if hidden_count := len(self.rules) - len(labels):
+            labels.append(format_count(hidden_count, "other notification rule"))
         if self.subscriber_emails:
             labels.insert(0, format_count(len(self.subscriber_emails), "subscriber"))
         if self.channel:
@@ -58,9 +64,9 @@ class UpdatePreview:
     recipients: Recipients
 
 
-def build_preview(updates: Sequence[Update]) -> UpdatePreview:
-    """Preview the copies of one message, of which the last has the widest audience."""
-    recipients = _find_recipients(updates)
+def build_preview(updates: Sequence[Update], incident: Incident) -> UpdatePreview:
+    """Preview the copies of one message, of which the last has the widest audience. `incident` is the viewer's copy."""
+    recipients = _find_recipients(updates, incident)
     update = updates[-1]
     renderings = list(_iter_renderings(update, recipients)) if update.text else []
     notes = []
@@ -70,8 +76,8 @@ def build_preview(updates: Sequence[Update]) -> UpdatePreview:
     return UpdatePreview(MessagePreview(renderings, notes), recipients)
 
 
-def _find_recipients(updates: Sequence[Update]) -> Recipients:
-    recipients = Recipients()
+def _find_recipients(updates: Sequence[Update], incident: Incident) -> Recipients:
+    recipients = Recipients({environment.service_id for environment in get_environments(incident)})
     for update in updates:
         recipients.subscriber_emails |= get_subscriber_emails(update)
         recipients.rules.update(routes.list_due_routes(update), routes.get_routes_awaiting_resolution(update))

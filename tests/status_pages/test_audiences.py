@@ -10,6 +10,7 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.communications.incidents.routes import create_route
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle
+from apps.incidents.impact import add_environments
 from apps.status_pages.models import PendingUpdate, Subscription, Update
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_token
@@ -19,7 +20,9 @@ from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.support.subscribing import amy, api_environment, create_subscriptions, mail, organisation
+from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.scope import create_member
 
 __all__ = ["amy", "api_environment", "cleo", "mail", "organisation", "rule"]
 EVERYONE = ["internal", "stakeholder", "public"]
@@ -111,3 +114,16 @@ def test_standing_subscription_covers_later_visible_incidents_once(organisation,
     for subscription in (single, to_all):
         subscriptions.unsubscribe(get_subscription_token(subscription))
     assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], [public]]
+
+
+def test_preview_does_not_name_the_rules_of_a_hidden_service(organisation, incident, ian, amy, mail, browser_for):
+    billing = EnvironmentFactory(service__organisation=organisation)
+    add_environments(incident, [billing], by=ian)
+    rule = {"name": "Billing partners", "audience": "internal", "recipients": ["partner@a.example"]}
+    create_route(organisation, by=amy, connection=mail, service=billing.service, **rule)
+    url = reverse("status_pages:compose", args=[incident.pk])
+    fields = {"audience": "internal", "text": "One", "show": "preview"}
+    full, scoped = (browser_for(person).post(url, fields).text for person in (ian, create_member(incident.service)))
+    assert "Billing partners" in full
+    assert "Billing partners" not in scoped
+    assert "1 other notification rule" in scoped

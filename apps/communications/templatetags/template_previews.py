@@ -7,6 +7,7 @@ from django import template
 from apps.accounts.models import Organisation
 from apps.communications.template_preview import TemplateRenderer
 from apps.communications.update_preview import UpdatePreview, build_preview
+from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Message
 from apps.playbooks.editor import MessagePreview
 from apps.status_pages.models import Update
@@ -26,5 +27,5 @@ def preview_template(renderer: TemplateRenderer, message: Message) -> MessagePre
 
 
 @register.simple_tag
-def preview_updates(updates: Sequence[Update]) -> UpdatePreview:
-    return build_preview(updates)
+def preview_updates(updates: Sequence[Update], incident: Incident) -> UpdatePreview:
+    return build_preview(updates, incident)
