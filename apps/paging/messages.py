@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django.conf import settings
 
+from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
@@ -24,6 +25,8 @@ def format_body(page: Page) -> str:
     lines = [f"{page.severity} {page.environment.service.name}: {page.title}", describe_alert(page), location]
     if page.sender:
         lines.insert(1, f"Paged by {page.sender.name}" + (f": {page.message}" if page.message else "."))
+        if Incident.objects.filter(pk=incident.pk, drill__isnull=False).exists():  # its title may have been edited
+            lines.insert(1, "This is a drill.")
     return "\n".join(line for line in lines if line)
 
 

@@ -1019,7 +1019,7 @@ BEGIN
       string_agg(format(CASE a.atttypid WHEN 'bytea'::regtype THEN 'apply_redactions(%1$I, $2) <> %1$I' ELSE '%1$I::text ~* $3' END,
         a.attname), ' OR ') AS found,
       c.relname ~ ('^(accounts_(accessreview|cover|idempotentanswer)|approvals_(question|vote|debt|breakglass|controlchange)'
-        '|checklists_tick|communications_(notice|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
+        '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
         '|incidents_(incident|note)|postmortems_wording|rollbacks_)') AS sentences
     FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
     WHERE c.relkind = 'r' AND c.relnamespace = 'public'::regnamespace

@@ -8,12 +8,16 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.checklists.lifecycle import assign_task
+from apps.checklists.models import Item
+from apps.drills.models import Drill
 from apps.incidents.lifecycle import resolve, take_command
 from apps.incidents.lifecycle.merging import merge
 from apps.paging import lifecycle
 from apps.paging.manual_paging import send_page
 from apps.paging.models import Page
 from apps.people.users.erasure import erase
+from apps.playbooks.models import Playbook
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.support.scim import deprovision
 from tests.communications.support.paging import (
@@ -24,6 +28,7 @@ from tests.communications.support.paging import (
     skip_minutes,
 )
 from tests.communications.workspace import MIA
+from tests.db_triggers import constraints_disabled
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.support.scope import create_member
 
@@ -232,3 +237,24 @@ def test_taking_command_leaves_calls_for_help_open(team, incident):
     take_command(incident, by=team.manager)
     run_workers()
     assert Page.objects.triggered().count() == 2
+
+
+def test_page_says_whether_it_is_a_drill(team, incident):
+    send_page(incident, by=team.primary, target=team.manager)
+    run_workers()
+    playbook = Playbook.objects.create(organisation=incident.organisation, slug="restore", name="Restore")
+    with constraints_disabled():
+        Drill.objects.create(organisation=incident.organisation, playbook=playbook, day="2027-01-04", incident=incident)
+    send_page(incident, by=team.primary)
+    run_workers()
+    assert list_paged_addresses() == [team.manager.email, team.secondary.email]
+    assert ["This is a drill." in message.body for message in mail.outbox] == [False, True]
+
+
+def test_erasure_removes_a_one_word_name_from_pages_and_tasks(team, incident):
+    person = PersonFactory(organisation=incident.organisation, name="Zofia", roles=["technical-lead"])
+    send_page(incident, by=team.primary, message="Ask Zofia")
+    assign_task(incident, by=team.primary, owner=team.manager, text="Ask Zofia")
+    erase(person, by=team.admin)
+    person.refresh_from_db()
+    assert Page.objects.get().message == Item.objects.get().text == f"Ask {person.name}"
