@@ -15,6 +15,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     OutcomeKind,
     Provider,
+    ResourceKind,
     VerificationStatus,
 )
 from rollback_portal.simulators import Simulators
@@ -424,3 +425,12 @@ def test_webhook_for_own_incident_creates_no_alert(
     assert count_alerts("QNOBODY") == 1, "an incident that cannot be looked up raises an alert"
     # Without an API token, the portal cannot recognise its own incident.
     assert count_alerts(own_incident_id, replace(access, credentials={"routing_key": "r" * 32})) == 1
+
+
+def test_resolved_incidents_do_not_displace_open_ones(pagerduty, connect, attempt_context, second_attempt, monkeypatch):
+    access = connect("pagerduty", credentials={"routing_key": ""})
+    pagerduty.apply(access, TRIGGER, attempt_context)
+    first, second = pagerduty.list_choices(access, ResourceKind.INCIDENT)
+    pagerduty.apply(access, ActionCall("resolve", {"incident": first.value}), second_attempt)
+    monkeypatch.setattr("rollback_portal.adapters.pagerduty.client.MAX_CHOICES", 1)
+    assert pagerduty.list_choices(access, ResourceKind.INCIDENT) == [second]

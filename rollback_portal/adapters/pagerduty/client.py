@@ -6,6 +6,7 @@ Source: PagerDuty/api-schema (REST and Events v2).
 from __future__ import annotations
 
 from dataclasses import replace
+from urllib.parse import urlencode
 
 from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
 from rollback_portal.sdk.capabilities.choices import MAX_CHOICES, Choice
@@ -33,6 +34,7 @@ REST_API = ApiClient(
 EVENTS_API = ApiClient("PagerDuty", "https://events.pagerduty.com", lambda access: {})
 EU_BASE_URL = "https://api.eu.pagerduty.com"
 RESOLVED = "resolved"
+OPEN_STATUS_QUERY = urlencode({"statuses[]": ["triggered", "acknowledged"]}, doseq=True)
 PORTAL_KEY_PREFIX = "rollback-portal-"  # prefix of portal-generated dedup keys
 CLIENT_NAME = "Rollback Portal"  # sent with every page, even with a user-supplied key
 SIGNATURE = f"Sent by {CLIENT_NAME}."
@@ -89,15 +91,20 @@ def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
 def list_open_incidents(access: ConnectionConfig) -> list[Choice]:
     """List the newest open incidents, of the connection's service if it has one. Raises ProviderError."""
     service_id = access.settings.get("service_id") or None
-    query: Query = {"service_ids[]": service_id, "sort_by": "created_at:desc", "limit": MAX_CHOICES}
+    query: Query = {
+        "service_ids[]": service_id,
+        "sort_by": "created_at:desc",
+        "limit": MAX_CHOICES,
+        "date_range": "all",
+    }
+    body = get_json(access, f"/incidents?{OPEN_STATUS_QUERY}", query, "The incident list")
     return [
         Choice(
             value=str(dig(incident, "id")),
             label=f"#{dig(incident, 'incident_number')} {dig(incident, 'title')}",
             timestamp=parse_timestamp(dig(incident, "created_at")),
         )
-        for incident in _require_list(get_json(access, "/incidents", query, "The incident list"), "incidents")
-        if dig(incident, "status") != RESOLVED
+        for incident in _require_list(body, "incidents")
     ]
 
 
