@@ -17,6 +17,7 @@ from apps.playbooks.definition import (
     Definition,
     GateStep,
     PlaybookKind,
+    can_run_in,
     escape_braces,
 )
 from apps.playbooks.library import get_definition
@@ -42,6 +43,8 @@ def build_restoration_input(run: Rollback, *, by: Person, replaces: Rollback | N
     environment = poll_host_now(run.environment)
     # The playbook's approvers may have changed since the run.
     revision = replaces.revision if replaces else run.revision.playbook.published or run.revision
+    if not can_run_in(get_definition(revision), environment.kind):  # a drill's approvers never apply to production
+        revision = run.revision
     return ProposalInput(
         incident=replaces.incident if replaces else get_survivor(run.incident),
         environment=environment,

@@ -128,3 +128,9 @@ def test_team_of_one_restores_flags_over_http(scenario):
     assert scenario.run(scenario.start(turn_back_on(scenario, run))).state == "succeeded"
     flags = scenario.outside.describe()["http"]["objects"]["flags"]
     assert (flags["splitViewLayout"], flags["smartReplies"]) == ({"enabled": True}, {"enabled": False})
+
+
+def test_restoration_in_production_ignores_a_revision_for_drills(scenario):
+    run = run_playbook(scenario)
+    scenario.publish(FLAGS_ONLY.replace("steps:", "drill_only: true\nsteps:"))
+    assert turn_back_on(scenario, run).revision == run.revision
