@@ -35,8 +35,12 @@ class FlagChange(NamedTuple):
 
     @property
     def label(self) -> str:
-        state = STATE_LABELS[self.is_on]
-        return f"Already {state.lower()}" if self.is_redundant else f"{STATE_LABELS[self.was_on]} → {state}"
+        return format_flag_change(self.was_on, self.is_on)
+
+
+def format_flag_change(was_on: bool | None, is_on: bool) -> str:
+    state = STATE_LABELS[is_on]
+    return f"Already {state.lower()}" if was_on == is_on else f"{STATE_LABELS[was_on]} → {state}"
 
 
 def fetch_flag_states(environment: Environment, flags: Sequence[str], *, role: str = "flags") -> FlagStates:

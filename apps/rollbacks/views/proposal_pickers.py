@@ -13,6 +13,7 @@ from django.utils import timezone
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.playbooks.definition import Definition, Input, InputKind
+from apps.rollbacks.planning.flag_states import STATE_LABELS, TURN_OFF_ACTION, TURN_ON_ACTION, format_flag_change
 from apps.rollbacks.planning.input_choices import ChoiceSource, fetch_choices, find_choice_sources, get_released_at
 from apps.rollbacks.views.proposal_origin import build_proposal_url
 from apps.rollbacks.views.proposal_submission import Submission
@@ -22,8 +23,7 @@ from rollback_portal.sdk.contract import ResourceKind
 MAX_VISIBLE_ROWS = 4
 AXIS_MARGIN = 0.08  # of the time span, before the earliest point
 RESTORE_KINDS = frozenset({ResourceKind.BACKUP, ResourceKind.RESTORE_TIME})
-FLAG_STATE_BY_ACTION = {"flags_off": False, "flags_on": True}
-FLAG_LABELS = {True: "On", False: "Off", None: "Unknown"}
+FLAG_STATE_BY_ACTION = {TURN_OFF_ACTION: False, TURN_ON_ACTION: True}
 HEADINGS = {
     ResourceKind.BACKUP: "Choose a snapshot",
     ResourceKind.RESTORE_TIME: "Choose a restore point",
@@ -135,11 +135,8 @@ def render_choices(submission: Submission, picker: Picker) -> HttpResponse:
 
 
 def _describe_flag_change(flag: Choice, action: str) -> str:
-    current = FLAG_LABELS[flag.is_on]
     desired = FLAG_STATE_BY_ACTION.get(action)
-    if desired is None:
-        return current
-    return f"Already {current.lower()}" if flag.is_on is desired else f"{current} → {FLAG_LABELS[desired]}"
+    return STATE_LABELS[flag.is_on] if desired is None else format_flag_change(flag.is_on, desired)
 
 
 def _build_axis(
