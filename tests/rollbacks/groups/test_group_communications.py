@@ -19,6 +19,7 @@ from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.communications.runs import stopped_runs
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment, EnvironmentConnection
+from apps.incidents.impact import copy_for_viewer
 from apps.metrics import aggregation
 from apps.metrics.definitions import LOSS_RATE, SUCCESS_RATE, TIME_TO_DECISION, TIME_TO_ROLLBACK
 from apps.metrics.segregation_of_duties import report
@@ -30,13 +31,14 @@ from apps.postmortems import draft, timeline_selection
 from apps.providers.models import Connection
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.status_pages.updates.data_loss import draft_data_loss_update
 from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.rollbacks.fleet import Fleet, backdate_group, get_member
+from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, Fleet, backdate_group, get_member
 
 
 def add_chat(fleet: Fleet, environment: Environment) -> Connection:
@@ -189,3 +191,20 @@ def test_failed_stage_alerts_operators_once_with_every_version(fleet: Fleet, cha
     assert names[2:] == ["started", "delayed", "next_stage", "failed"]
     success_rate = aggregation.aggregate_metrics(get_selection(fleet))[""][""][SUCCESS_RATE.name]
     assert (success_rate.cases, success_rate.matching) == (1, 0)
+
+
+def test_data_loss_draft_has_one_paragraph_for_each_visible_service(fleet: Fleet) -> None:
+    step = ROLLBACK_STEP.replace("use:", "data_loss: [{name: carts, text: Carts are emptied.}], use:")
+    fleet.revision = fleet.publish("carts", BOTH_APPROVERS, step)
+    group = fleet.propose()
+    with pytest.raises(ApplicationError) as refusal:
+        fleet.approve(group)
+    for approver in (fleet.ava, fleet.cleo):
+        fleet.vote(group, approver, accepts=["Carts are emptied."], confirm=refusal.value.extra["confirm"])
+    assert draft_data_loss_update(fleet.incident) == ""
+    assert fleet.run(group).state == "succeeded"
+    assert sorted(draft_data_loss_update(fleet.incident).split("\n\n")) == [
+        f"{environment.service.name}: Carts are emptied." for environment in (fleet.eu, fleet.web)
+    ]
+    web_only = copy_for_viewer(fleet.incident, Visibility(environments=frozenset({fleet.web.pk})))
+    assert draft_data_loss_update(web_only) == "Carts are emptied."

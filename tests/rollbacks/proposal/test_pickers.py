@@ -174,3 +174,11 @@ def test_chosen_and_typed_flags_are_proposed(scenario, settings, monkeypatch):
         page.get_by_role("button", name="Request approval").click()
         expect(page.locator("[data-rollback-state]").first).to_be_attached()
     assert Rollback.objects.get().inputs == {"item": ["share-signing-v2", "new-share-links"]}
+
+
+def test_commit_list_has_each_deployed_commit_once(scenario):
+    connect(scenario, "code", "github")
+    scenario.environment.deployments.update(commit="a" * 40)
+    Deployment.objects.filter(pk=scenario.bad.pk).update(commit="b" * 40)
+    response = get_choices(scenario.rae, publish(scenario, "code.reset_branch", "commit", "text"))
+    assert list_values(response) == ["b" * 40, "a" * 40]
