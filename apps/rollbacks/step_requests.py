@@ -15,10 +15,11 @@ from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import void_request
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.rollbacks.events import SKIP_REQUESTED
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.states import FINAL_STATES, STEP_TRANSITIONS, RollbackState
-from apps.timeline.audit_log import SYSTEM, System
+from apps.timeline.audit_log import SYSTEM, System, get_events_about
 
 SKIP_KIND, ADOPT_KIND, RETRY_KIND = "rollback.skip", "rollback.adopt", "rollback.retry"
 RESUME_KIND = "rollback.resume"  # its subject is the paused run's next step
@@ -49,13 +50,19 @@ def withdraw(approval_requests: Iterable[ApprovalRequest], *, by: Person | Syste
         void_request(approval_request, by=by, reason=reason)
 
 
+def is_early_end(approval_request: ApprovalRequest, step: Step) -> bool:
+    """Return whether the request is only to shorten the monitoring of a check that was passing."""
+    skip_events = get_events_about(step.rollback).filter(kind=SKIP_REQUESTED.name)
+    return skip_events.filter(details__question=str(approval_request.pk), details__is_early_end=True).exists()
+
+
 def get_all_open_requests() -> QuerySet[ApprovalRequest]:
     return ApprovalRequest.objects.filter(kind__in=STEP_REQUEST_KINDS, state=ApprovalState.OPEN)
 
 
 @periodic_task("withdraw obsolete step approvals", interval_seconds=3, due=[get_all_open_requests])
 def withdraw_obsolete() -> int:
-    """Withdraw open requests whose step is final or whose run has ended. Idempotent; returns the step count."""
+    """Withdraw open requests that no longer apply to their step or run. Idempotent; returns the step count."""
     step_ids = set(get_all_open_requests().values_list("subject_id", flat=True))
     steps = Step.objects.filter(pk__in=step_ids).select_related("rollback")
     return sum(process_each(steps, _withdraw_if_obsolete))
@@ -65,7 +72,12 @@ def _withdraw_if_obsolete(step: Step) -> bool:
     reason = _get_withdrawal_reason(step)
     if reason:
         withdraw(get_open_requests([step.pk]), by=SYSTEM, reason=reason)
-    return bool(reason)
+        return True
+    if not step.hold_progress or step.can_end_early:
+        return False
+    early_ends = [request for request in get_open_requests([step.pk]) if is_early_end(request, step)]
+    withdraw(early_ends, by=SYSTEM, reason=f"step {step.position} is no longer passing")
+    return bool(early_ends)
 
 
 def _get_withdrawal_reason(step: Step) -> str:

@@ -84,7 +84,8 @@ def list_options(rollback: Rollback, step: Step, person: Person | None, *, in_br
     """Return what an operator can do about a step, disabled options last. Permissions are checked only for `person`."""
     denial_reason = _get_denial_reason(rollback, step, person)
     if is_in_hold_period(rollback, step):  # a check has passed and must keep passing for a while; offer to skip that
-        choices = [_build_end_early_option(rollback, step, denial_reason)]
+        build_option = _build_end_early_option if step.can_end_early else _build_skip_option
+        choices = [build_option(rollback, step, denial_reason)]
     elif awaits_resume(rollback, step):  # the run has stopped here, and only needs to be resumed
         choices = _list_resume_options(rollback, step, denial_reason)
     elif is_approval_denied(step):

@@ -98,10 +98,15 @@ def retry(
 
 
 @transaction.atomic
-def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> ApprovalRequest:
+def request_skip(
+    rollback: Rollback, position: int, *, by: Person, reason: str, if_passing: bool = False
+) -> ApprovalRequest:
+    """Ask to skip a step, or to end a passing check early. `if_passing` allows only the latter."""
     step = _lock_stuck_step(rollback, position, by, reason, StepState.PENDING, StepState.RUNNING)
     require_skippable(step.rollback, step)
-    return _request_approval(SKIP_KIND, step, {"reason": reason}, by=by)
+    if if_passing:
+        results.require_passing(step)
+    return _request_approval(SKIP_KIND, step, {"reason": reason, "is_early_end": step.can_end_early}, by=by)
 
 
 @transaction.atomic
@@ -259,7 +264,7 @@ def _request_approval(kind: str, step: Step, details: RequestDetails, *, by: Per
         raise ApplicationError(blocker, code="nobody_else")
     base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
     title = TITLE_BY_KIND[kind].format(position=step.position, name=step.name)
-    if kind == SKIP_KIND and results.is_early_end(step):
+    if details.get("is_early_end"):
         title = f"End step {step.position} early: {step.name}"
     approval_request = request_approval(
         organisation=rollback.organisation,

@@ -26,7 +26,7 @@ from apps.rollbacks.states import (
     StepApprovalState,
     StepState,
 )
-from apps.rollbacks.step_requests import ENDING_RUN_STATES, SKIP_KIND
+from apps.rollbacks.step_requests import ENDING_RUN_STATES, is_early_end
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.timeline.audit_log import System
 from apps.timeline.models import Event
@@ -40,6 +40,7 @@ class RequestDetails(TypedDict):
     reason: str
     evidence: NotRequired[str]
     seen: NotRequired[list[str]]  # the provider's state at that time
+    is_early_end: NotRequired[bool]
 
 
 def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
@@ -49,11 +50,14 @@ def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
     details = _get_request_details(approval_request)
     require_skippable(rollback, step)
     reason = as_sentence(details["reason"])
-    if step.hold_progress and not is_early_end(step):  # a failed check must not appear to have ended early
+    ends_early = is_early_end(approval_request, step)
+    if ends_early:
+        require_passing(step)
+    elif step.hold_progress:  # a failed check must not appear to have ended early
         step.hold_progress = None
         step.save(update_fields=["hold_progress"])
     transition_step(step, StepState.SKIPPED, message=reason)
-    if is_early_end(step):
+    if ends_early:
         reason = f"Monitoring ended early: {reason}"
     record_run_event(events.SKIPPED, rollback, by=by, position=step.position, name=step.name, reason=reason)
     resume_run(rollback)
@@ -104,7 +108,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
         request_facts.append(Fact("Evidence", as_sentence(details["evidence"])))
     provider_readings = details.get("seen", [])
     request_facts += [Fact("State when requested", reading) for reading in provider_readings]
-    if step and approval_request.kind == SKIP_KIND and is_early_end(step):
+    if step and is_early_end(approval_request, step):
         return [*request_facts, Fact("If you approve", "Monitoring ends now, and the run continues.")]
     if step and step.message and (step.state in STUCK_STEP_STATES or is_approval_denied(step)):
         request_facts.append(Fact("Error", format_with_versions(step.message, step.rollback)))
@@ -118,9 +122,13 @@ CONSEQUENCE_MESSAGES = {
 }
 
 
-def is_early_end(step: Step) -> bool:
-    """Return whether skipping the step only shortens, or shortened, its monitoring period."""
-    return bool(step.hold_progress) and step.state not in STUCK_STEP_STATES
+def require_passing(step: Step) -> None:
+    """Raise `ApplicationError` if ending the step's monitoring would skip a check that is not passing."""
+    if not step.can_end_early:
+        raise ApplicationError(
+            f"Step {step.position} is no longer passing, so it was not ended early. To continue anyway, skip it.",
+            state=step.state,
+        )
 
 
 def require_skippable(rollback: Rollback, step: Step) -> None:

@@ -320,6 +320,11 @@ class Step(OrganisationRow):
         return f"{reverse('rollbacks:detail', args=[self.rollback_id])}#step-{self.position}"
 
     @property
+    def can_end_early(self) -> bool:
+        """Whether this is a passing check that only has to keep passing."""
+        return self.state == StepState.RUNNING and bool(self.hold_progress and self.hold_progress["since"])
+
+    @property
     def is_done(self) -> bool:
         """Whether the step succeeded or was skipped."""
         return self.state in DONE_STEP_STATES

@@ -69,6 +69,7 @@ class StepDecisionForm(ReasonForm):
 
     choice = forms.CharField(required=False, strip=False)
     evidence = forms.CharField(required=False, strip=False)
+    if_passing = forms.BooleanField(required=False)  # the page offered "End early"
 
 
 class StrategyForm(ReasonForm):

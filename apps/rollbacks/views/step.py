@@ -78,7 +78,9 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
         "retry": lambda: requests.retry(
             rollback, position, by=request.person, reason=reason, in_browser=accepts_credentials
         ),
-        "skip": lambda: requests.request_skip(rollback, position, by=request.person, reason=reason),
+        "skip": lambda: requests.request_skip(
+            rollback, position, by=request.person, reason=reason, if_passing=data["if_passing"]
+        ),
         "adoption": lambda: requests.request_adoption(
             rollback, position, by=request.person, reason=reason, evidence=evidence, observations=observations
         ),

@@ -3,7 +3,12 @@
 import pytest
 
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
+from apps.approvals.requests.lifecycle import cast_vote
+from apps.core.exceptions import ApplicationError
+from apps.rollbacks.interventions.requests import request_skip
+from apps.rollbacks.step_requests import withdraw_obsolete
 from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import deploy_externally
@@ -84,7 +89,7 @@ def test_monitoring_ends_early_with_the_plans_approvals(scenario, is_alone):
     start = make_team_of_one(scenario).start if is_alone else scenario.approve
     rollback = scenario.run(start(scenario.propose(MONITORING)), until=lambda run: run.steps.get().hold_progress)
     url = rollback.get_absolute_url()
-    page = submit(scenario.rae, url, f"{url}steps/1/decision/", choice="skip", reason="Stable")
+    page = submit(scenario.rae, url, f"{url}steps/1/decision/", choice="skip", reason="Stable", if_passing="true")
     approval_request = ApprovalRequest.objects.get(kind="rollback.skip")
     for approver in () if is_alone else (scenario.ava, scenario.cleo):
         assert rollback.steps.get().state == "running"
@@ -104,3 +109,29 @@ def test_manual_steps_are_completed_on_the_coordinated_page(fleet):
         action = f"{get_member(group, environment).get_absolute_url()}steps/1/decision/"
         submit(fleet.rae, url, action, choice="adoption")
     assert fleet.run(group).state == "succeeded"
+
+
+def test_ending_early_never_skips_a_check_that_has_started_to_fail(scenario):
+    deploy_externally(scenario, "v2.30.4")
+    rollback = scenario.approve(scenario.propose(MONITORING))
+    rollback = scenario.run(rollback, until=lambda run: run.steps.get().hold_progress)
+    url = rollback.get_absolute_url()
+    assert 'name="if_passing"' in sign_in(scenario.rae).get(url).text
+    early_end = request_skip(rollback, 1, by=scenario.rae, reason="Stable")
+    cast_vote(early_end, Ballot("approve", early_end.content_hash), by=scenario.ava)
+    assert withdraw_obsolete() == 0
+
+    rollback.steps.update(hold_progress={**rollback.steps.get().hold_progress, "since": None})
+    with pytest.raises(ApplicationError, match="no longer passing"):
+        cast_vote(early_end, Ballot("approve", early_end.content_hash), by=scenario.cleo)
+    assert withdraw_obsolete() == 1
+    page = submit(scenario.rae, url, f"{url}steps/1/decision/", choice="skip", reason="Stable", if_passing="true")
+    assert "it was not ended early" in page.text
+    assert 'name="if_passing"' not in page.text
+
+    skip = request_skip(rollback, 1, by=scenario.rae, reason="The check is wrong")
+    assert skip.title.startswith("Skip step 1")
+    assert withdraw_obsolete() == 0
+    for approver in (scenario.ava, scenario.cleo):
+        cast_vote(skip, Ballot("approve", skip.content_hash), by=approver)
+    assert rollback.steps.values_list("state", "hold_progress").get() == ("skipped", None)
