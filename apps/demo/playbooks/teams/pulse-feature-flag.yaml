@@ -2,7 +2,7 @@
 version: 1
 slug: pulse-feature-flag
 name: Pulse feature flag off
-summary: Disables the features introduced by the release. Nothing else is changed.
+summary: Disables the selected features. Nothing else is changed.
 owner: DevOps Team
 document_version: "2025-01"
 review_every_days: 31
@@ -37,22 +37,38 @@ update_cadence_minutes: 5
 
 approvals: {any_of: [on-call-engineer, engineering-manager, engineering-lead], due_minutes: 2}
 
-steps:
-  - name: Disable the released features             # the token is stored in the connection
+inputs:
+  features:
+    title: Features to turn off
+    kind: choice
+    required: true
+    choices: [Split view and AI summaries, Split view, AI summaries]
+    default: Split view and AI summaries
+
+steps:                                              # the flag API's token is stored in the connection
+  - name: Turn off split view
+    only_if: inputs.features in ["Split view and AI summaries", "Split view"]
     use: flags.set
     with:
       method: PATCH
       path: /admin/feature-flags
-      json: {splitViewLayout: {enabled: false}, aiSummarization: {enabled: false}}
+      json: {splitViewLayout: {enabled: false}}
       success: {status: 200}
-      observed:
-        path: /admin/feature-flags
-        json: {splitViewLayout: {enabled: false}, aiSummarization: {enabled: false}}
+      observed: {path: /admin/feature-flags, json: {splitViewLayout: {enabled: false}}}
+  - name: Turn off AI summaries
+    only_if: inputs.features in ["Split view and AI summaries", "AI summaries"]
+    use: flags.set
+    with:
+      method: PATCH
+      path: /admin/feature-flags
+      json: {aiSummarization: {enabled: false}}
+      success: {status: 200}
+      observed: {path: /admin/feature-flags, json: {aiSummarization: {enabled: false}}}
   - name: Check application health
     check: {path: /health, status: 200, within_seconds: 60}
   - name: Notify the team
     use: chat.post
-    with: {text: "Split view and AI summaries were disabled: {incident.title}. {rollback.url}"}
+    with: {text: "{inputs.features} turned off: {incident.title}. {rollback.url}"}
     on_failure: continue
 
 fallback_playbook: pulse-instant-rollback
