@@ -67,6 +67,7 @@ class WatchTarget:
             self.incident = portal.get(f"/incidents/{self.rollback['incident']}")
         else:
             self.incident = lookup.resolve_incident(portal, reference)
+        self._active_runs: list[Rollback] = []
         self._refreshed_at = 0.0
         self._is_stale = True
         self.refresh(has_new_event=True)
@@ -83,10 +84,24 @@ class WatchTarget:
             self.incident = self._portal.get(f"/incidents/{self.incident['id']}")
             rollback_path = self._rollback_path or self._get_latest_rollback_path()
             self.rollback = self._portal.get(rollback_path) if rollback_path else None
+            self._active_runs = self._fetch_active_runs()
         except UnavailableError:
             return  # the stream reports the outage and reconnects
         self._refreshed_at = time.monotonic()
         self._is_stale = False
+
+    def _fetch_active_runs(self) -> list[Rollback]:
+        """Return the rollback itself, or the members of a coordinated rollback that may be waiting for an operator."""
+        if self.rollback is None:
+            return []
+        if not groups.is_group(self.rollback):
+            return [self.rollback]
+        return [
+            self._portal.get(f"/rollbacks/{member['id']}")
+            for stage in self.rollback["stages"]
+            for member in stage["members"]
+            if member["state"] == "needs_operator"
+        ]
 
     def _get_latest_rollback_path(self) -> str | None:
         try:
@@ -124,9 +139,7 @@ class WatchTarget:
         return lines + run_lines(self.rollback)
 
     def list_instructions(self) -> list[str]:
-        if self.rollback is None or groups.is_group(self.rollback):
-            return []
-        return list_instruction_lines(self.rollback)
+        return [line for run in self._active_runs for line in list_instruction_lines(run)]
 
 
 def run_lines(run: Rollback) -> list[str]:

@@ -6,13 +6,14 @@ import json
 import pytest
 
 from apps.people.roles.changes import create_role, set_grant
+from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line
 from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import run_cli
-from tests.rollbacks.fleet import get_member
+from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
 
 __all__ = ["run_cli"]
 WEB, EU, US = (
@@ -98,3 +99,13 @@ def test_cli_proposes_approves_and_watches_one_rollback(fleet, run_cli):
     fleet.run(RollbackGroup.objects.get())
     code, stdout, _ = run_cli(fleet.rae, "watch", "cr-1")
     assert (code, "in 3 environments: succeeded" in stdout) == (0, True)
+
+
+def test_watch_prints_each_members_manual_instructions(fleet, run_cli, monkeypatch):
+    revision = fleet.publish("drain", BOTH_APPROVERS, "{name: Drain the queue, manual: Stop the consumers.}")
+    members = [MemberRequest(environment, revision) for environment in (fleet.eu, fleet.us)]
+    fleet.run(fleet.approve(fleet.propose(members)))
+    monkeypatch.setattr("rollback_portal.client.watching._stream_with_reconnect", lambda *args: ())
+    _, stdout, _ = run_cli(fleet.rae, "watch", "CR-1")
+    for reference in ("RB-1", "RB-2"):
+        assert f"Instructions for step 1 of {reference}: Drain the queue\nStop the consumers." in stdout
