@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from apps.databases.evidence import AssessedChange, Database, list_databases
 from apps.databases.models import SchemaExemption
 from apps.deployments.models import Deployment, Environment
-from apps.releases.targets import list_targets, select_proposal_target
+from apps.releases.targets import get_target_page, select_proposal_target
 from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.repair_undo import PendingUndo, list_pending_undos
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
@@ -19,6 +19,7 @@ class SchemaReport:
     """The verdict on one target. `target` and `verdict` are None if there is no earlier release."""
 
     targets: list[Deployment]
+    older_pages: list[tuple[str, str]]  # the ID of each page's first deployment, and a label
     target: Deployment | None
     verdict: SchemaVerdict | None
     databases: list[Database]
@@ -41,7 +42,8 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     Without `target`, use one that has just failed on this database, the default rollback target, or else the latest
     deployment that is not live.
     """
-    candidates = list_targets(environment, query_host=False)
+    page = get_target_page(environment, None, cursor=str(target.pk) if target else "", selected="", query_host=False)
+    candidates = page.targets  # the latest deployments, and those just before the target
     selectable = [candidate.deployment for candidate in candidates if not candidate.is_live]
     default = select_proposal_target(candidates)
     if target is None:
@@ -63,6 +65,7 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     exemptions = environment.schema_exemptions.select_related("deployment", "created_by").order_by("created_at")
     return SchemaReport(
         targets=selectable,
+        older_pages=page.cursor_choices[1:],
         target=target,
         verdict=verdict,
         databases=list_databases(environment.pk),

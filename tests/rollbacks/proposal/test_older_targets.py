@@ -4,11 +4,13 @@ from datetime import timedelta
 
 import pytest
 from django.test import Client
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.releases.targets import get_target_page
 from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.planning.available_playbooks import list_available
+from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.deployments.factories import DeploymentFactory
 
@@ -58,3 +60,12 @@ def test_coordinated_rollback_accepts_an_old_target(scenario, oldest):
     assert form.is_valid()
     assert form.to_request().target == str(oldest.pk)
     assert "and older" in str(form["target_page"])
+
+
+def test_schema_page_reaches_the_oldest_release(scenario, oldest):
+    client = sign_in(scenario.rae)
+    url = reverse("schema:detail", args=[oldest.environment.service.slug, oldest.environment.name])
+    response = client.get(url)
+    cursor, label = response.context["report"].older_pages[-1]
+    assert f'<option value="{cursor}">{label}' in response.text
+    assert oldest in client.get(url, {"target": cursor}).context["report"].targets
