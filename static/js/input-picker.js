@@ -1,7 +1,7 @@
 // [data-input-picker]: keeps a list of choices and its text field in sync. The server reads only the text field.
 {
   const PICKER = "[data-input-picker]";
-  const getField = (picker) => picker.querySelector("[name^=input-]");
+  const getField = (picker) => picker.querySelector(".field :is(input, select)");
   const splitList = (text) => text.split(",").map((item) => item.trim()).filter(Boolean);
 
   function showSelection(picker) {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from urllib.parse import urlencode
 
 from django import forms
 from django.http import HttpResponse, QueryDict
@@ -13,6 +14,8 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition import SEVERITIES, Definition
 from apps.playbooks.library import find_latest_draft, get_definition
@@ -20,9 +23,11 @@ from apps.playbooks.lifecycle import lint_revision
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import build_header_context
+from apps.providers.permissions import may_query
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.views.environment_selection import select_environment
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
+from apps.rollbacks.views.proposal_pickers import Picker, attach_pickers, build_pickers, render_choices
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -87,22 +92,22 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     incident = next((recent for recent in incidents if str(recent.pk) == data.get("incident")), None)
     form = DryRunForm(data, get_definition(revision), person, has_incident=incident is not None)
 
+    is_valid = form.is_valid()
     selection = None
-    simulation = None
     if incident:
         # An incident can affect several environments. `selection` has the chosen one, and links to the others.
         selection = select_environment(request, incident, request.path, incident=incident.pk, revision=revision.number)
-        if form.is_valid():
-            simulation = dry_run.simulate_playbook(
-                revision,
-                incident,
-                by=person,
-                environment=selection.environment,
-                runs_custom_reads=is_post,
-                **form.get_options(),
-            )
-    elif form.is_valid():
-        environment = form.cleaned_data["environment"]
+    environment = selection.environment if selection else form.cleaned_data.get("environment")
+    pickers = _build_pickers(request, revision, environment, incident) if environment else {}
+    if "choices" in request.GET:
+        return render_choices(request, pickers.get(request.GET["choices"]), incident.started_at if incident else None)
+
+    simulation = None
+    if is_valid and incident:
+        simulation = dry_run.simulate_playbook(
+            revision, incident, by=person, environment=environment, runs_custom_reads=is_post, **form.get_options()
+        )
+    elif is_valid and environment:
         severity = form.cleaned_data["severity"]
         simulation = dry_run.simulate_in(
             revision, environment, by=person, severity=severity, runs_custom_reads=is_post, **form.get_options()
@@ -115,6 +120,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         "error_count": len(lint_revision(revision).errors),
         "revision": revision,
         "options_form": form,
+        "input_fields": attach_pickers(form, pickers),
         "has_environments": has_environment,
         "incidents": incidents,
         "selected_incident": incident,
@@ -122,6 +128,17 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         "selection": selection,
     }
     return render(request, "rollbacks/dry_run.html", context)
+
+
+def _build_pickers(
+    request: Request, revision: Revision, environment: Environment, incident: Incident | None
+) -> dict[str, Picker]:
+    """Return the inputs' pickers. A draft can name any resource, so its lists need permission to query the provider."""
+    query = {"revision": revision.number, "environment": environment.pk, "incident": incident.pk if incident else ""}
+    pickers = build_pickers(request.person, environment, get_definition(revision), f"{request.path}?{urlencode(query)}")
+    if revision.pk == revision.playbook.published_id:
+        return pickers
+    return {name: picker for name, picker in pickers.items() if may_query(request.person, picker.source.connection)}
 
 
 def _get_revision(request: Request, playbook: Playbook) -> Revision:

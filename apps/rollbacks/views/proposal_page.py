@@ -69,7 +69,7 @@ from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
-from apps.rollbacks.views.proposal_pickers import build_pickers, render_choices
+from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render_choices
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import build_summary_context
 from apps.web.requests import Request
@@ -152,10 +152,12 @@ class ProposalPage:
 
     def render_choices(self, input_name: str) -> HttpResponse:
         """Render the choices for an input of the selected playbook. Raises `NotFoundError` if it has no picker."""
-        pickers = build_pickers(self.submission, self.selected.definition) if self.selected else {}
-        if input_name not in pickers:
+        if self.selected is None:
             raise NotFoundError("Not found.")
-        return render_choices(self.submission, pickers[input_name])
+        pickers = build_proposal_pickers(self.submission, self.environment, self.selected.definition)
+        is_start_known = self.submission.alert or not self.submission.declares_incident
+        started_at = self.submission.incident.started_at if is_start_known else None
+        return render_choices(self.request, pickers.get(input_name), started_at)
 
     def _build_environment_context(self) -> dict[str, object]:
         """Return the environment's health and queue, and links for also rolling back others that run its release."""
@@ -232,7 +234,7 @@ class ProposalPage:
 
     def _build_inputs_context(self, definition: Definition, inputs: dict[str, object]) -> dict[str, object]:
         """Return the inputs' fields. A required input that has a picker gets a card at the top of the page."""
-        pickers = build_pickers(self.submission, definition)
+        pickers = build_proposal_pickers(self.submission, self.environment, definition)
         cards, fields = [], []
         for spec in mark_required_inputs(definition, inputs).inputs:
             field = {"spec": spec, "value": self.form.get_input_text(spec), "picker": pickers.get(spec.name)}

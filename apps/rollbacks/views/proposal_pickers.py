@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from django.forms import BoundField, Form
 from django.http import HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.core.exceptions import NotFoundError
+from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.rollbacks.planning.flag_states import STATE_LABELS, TURN_OFF_ACTION, TURN_ON_ACTION, format_flag_change
 from apps.rollbacks.planning.input_choices import ChoiceSource, fetch_choices, find_choice_sources, get_released_at
 from apps.rollbacks.views.proposal_origin import build_proposal_url
 from apps.rollbacks.views.proposal_submission import Submission
+from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.choices import MAX_CHOICES, Choice
 from rollback_portal.sdk.contract import ResourceKind
 
@@ -43,11 +48,12 @@ HEADINGS = {
 class Picker:
     spec: Input
     source: ChoiceSource
-    proposal_url: str
+    environment: Environment
+    form_url: str
 
     @property
     def url(self) -> str:
-        return f"{self.proposal_url}&choices={self.spec.name}"
+        return f"{self.form_url}&choices={self.spec.name}"
 
     @property
     def heading(self) -> str:
@@ -80,28 +86,40 @@ class TimeAxis:
     release: float | None
 
 
-def build_pickers(submission: Submission, definition: Definition) -> dict[str, Picker]:
+def build_pickers(person: Person, environment: Environment, definition: Definition, form_url: str) -> dict[str, Picker]:
     """Return the pickers by input name. Everything but restore points is internal detail."""
-    environment = submission.environments[0]
     sources = find_choice_sources(environment, definition)
-    url = build_proposal_url([environment], kind=definition.kind, playbook=definition.slug, **submission.origin_params)
     return {
-        spec.name: Picker(spec, source, url)
+        spec.name: Picker(spec, source, environment, form_url)
         for spec in definition.inputs
         if (source := sources.get(spec.name))
         and not spec.choices
-        and (source.kind in RESTORE_KINDS or may(submission.person, SEE_INTERNAL, environment))
+        and (source.kind in RESTORE_KINDS or may(person, SEE_INTERNAL, environment))
     }
 
 
-def render_choices(submission: Submission, picker: Picker) -> HttpResponse:
+def build_proposal_pickers(
+    submission: Submission, environment: Environment, definition: Definition
+) -> dict[str, Picker]:
+    """Return pickers whose lists are served by the environment's own proposal form."""
+    url = build_proposal_url([environment], kind=definition.kind, playbook=definition.slug, **submission.origin_params)
+    return build_pickers(submission.person, environment, definition, url)
+
+
+def attach_pickers(form: Form, pickers: Mapping[str, Picker]) -> list[tuple[BoundField, Picker | None]]:
+    """Return each of the form's playbook input fields with its picker, if it has one."""
+    return [
+        (field, pickers.get(field.name.removeprefix("input-"))) for field in form if field.name.startswith("input-")
+    ]
+
+
+def render_choices(request: Request, picker: Picker | None, started_at: datetime | None) -> HttpResponse:
     """Render a picker's list, with the live release's items first. Without JavaScript, it is a page of links."""
+    if picker is None:
+        raise NotFoundError("Not found.")
     source = picker.source
-    environment = submission.environments[0]
-    live = environment.live
-    is_start_known = submission.alert or not submission.declares_incident
-    started_at = submission.incident.started_at if is_start_known else None
-    listing = fetch_choices(source, environment, by=submission.person, incident_started_at=started_at)
+    live = picker.environment.live
+    listing = fetch_choices(source, picker.environment, by=request.person, incident_started_at=started_at)
     now = timezone.now()
     rows = [
         ChoiceRow(
@@ -129,9 +147,9 @@ def render_choices(submission: Submission, picker: Picker) -> HttpResponse:
     if started_at and source.kind is ResourceKind.BACKUP:
         earlier_rows = (row for row in rows if row.choice.timestamp and row.choice.timestamp < started_at)
         context["last_before_incident"] = next(earlier_rows, None)
-    if submission.request.headers.get("HX-Request"):
-        return render(submission.request, "rollbacks/proposal/_choices.html", context)
-    return render(submission.request, "rollbacks/proposal/choices.html", context)
+    if request.headers.get("HX-Request"):
+        return render(request, "rollbacks/proposal/_choices.html", context)
+    return render(request, "rollbacks/proposal/choices.html", context)
 
 
 def _describe_flag_change(flag: Choice, action: str) -> str:

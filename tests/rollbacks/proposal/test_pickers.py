@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
+from html import unescape
 
 import pytest
+from django.urls import reverse
 from playwright.sync_api import expect
 
 from apps.accounts.grants import create_group, sync_permissions
@@ -80,6 +83,20 @@ def test_parameter_decides_the_choices(scenario, role, provider, use, parameter,
     response = get_choices(scenario.rae, publish(scenario, use, parameter, kind))
     assert response.context["problem"] == ""
     assert expected in response.text
+
+
+def test_coordinated_and_dry_run_forms_list_choices(scenario):
+    connect(scenario, "flags", "launchdarkly")
+    publish(scenario)
+    client = sign_in(PersonFactory(organisation=scenario.organisation, roles=["admin", "incident-commander"]))
+    row = scenario.environment.pk
+    values = {"incident": scenario.incident.pk, "row": row, f"{row}-selected": "on", f"{row}-playbook": "flags-off"}
+    for page in (
+        client.post(reverse("rollbacks:new_group"), {**values, "refresh": "1"}),
+        client.get(reverse("rollbacks:dry_run", args=["flags-off"]), {"environment": row}),
+    ):
+        [url] = re.findall(r'hx-get="([^"]+choices=item)"\s+hx-trigger', page.text)
+        assert "On → Off" in client.get(unescape(url), headers={"HX-Request": "true"}).text
 
 
 def test_input_that_is_only_part_of_a_value_has_no_picker(scenario):

@@ -11,7 +11,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
-from apps.playbooks.definition import Input
+from apps.playbooks.definition import Definition, Input
 from apps.playbooks.models import Playbook
 from apps.releases.targets import Target, get_target_page, list_unstored_releases, select_proposal_target
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
@@ -81,13 +81,14 @@ class MemberForm(forms.Form):
         self.targets = [target for target in self.page.targets if is_rolling_out or not target.is_live]
 
         self.selected_playbook = None
+        self.definition: Definition | None = None
         self.input_specs: Sequence[Input] = ()
         self.keeps_release = False  # whether the playbook leaves the live release in place
         playbook_option = find_option(playbooks, values.get("playbook"))
         if playbook_option:
-            self.selected_playbook, definition = playbook_option
-            self.input_specs = definition.inputs
-            self.keeps_release = not needs_target(definition, self.environment)
+            self.selected_playbook, self.definition = playbook_option
+            self.input_specs = self.definition.inputs
+            self.keeps_release = not needs_target(self.definition, self.environment)
 
         self.values = {**self._get_defaults(), **values}
         if self.selected_target:  # the submitted value may be an alias, but the field's choices are primary keys
@@ -134,17 +135,12 @@ class MemberForm(forms.Form):
         return next((release for release in self.unstored_releases if release.reference == self.values["target"]), None)
 
     @property
-    def detail_fields(self) -> list[forms.BoundField]:
-        """The playbook's input fields, and the field for justifying the target release if it applies."""
-        target = self.selected_target
-        needs_reason = target is None or not target.is_eligible
-        has_reason_or_error = self.values.get("reason") or "reason" in self.errors
-        fields = [field for field in self if field.name.startswith("input-")]
+    def shows_reason(self) -> bool:
+        """Whether to show the field for justifying the target release."""
         if self.keeps_release:  # the playbook has no target release
-            return fields
-        if needs_reason or has_reason_or_error:
-            fields.append(self["reason"])
-        return fields
+            return False
+        target = self.selected_target
+        return target is None or not target.is_eligible or bool(self.values.get("reason")) or "reason" in self.errors
 
     @property
     def needs_attention(self) -> bool:

@@ -43,6 +43,7 @@ from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
+from apps.rollbacks.views.proposal_pickers import attach_pickers, build_proposal_pickers
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.proposal_summary import build_summary_context
 from apps.web.requests import Request
@@ -137,9 +138,14 @@ def _render_form(
     if not previews:
         members = [member for member in form.selected if member.selected_playbook]
         previews = add_plans([member.to_preview(submission.incident, submission.person) for member in members])
+    member_rows = []
+    for member in form.members:
+        pickers = build_proposal_pickers(submission, member.environment, member.definition) if member.definition else {}
+        member_rows.append((member, attach_pickers(member, pickers)))
     context = {
         **build_summary_context(submission, previews),
         "form": form,
+        "member_rows": member_rows,
         "add_form": add_form,
         "single_url": proposal_origin.build_proposal_url(submission.environments[:1], **submission.origin_params),
         "proposal_url": proposal_origin.build_proposal_url(submission.environments, **submission.origin_params),
