@@ -26,7 +26,7 @@ FREEZE_MESSAGES = {
     "running": "Blocked before the next request.",
     "paused": "Paused. Must be resumed manually.",
     "cancelling": "Cancelling. No new requests will be sent.",
-    "needs_operator": "Stopped and waiting for a decision.",
+    "needs_operator": "Waiting for an operator.",
 }
 GLOBAL_LIFT_MESSAGE = "The freeze will be lifted for all organisations in this installation."
 LOCAL_LIFT_MESSAGE = (

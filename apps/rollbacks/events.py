@@ -195,6 +195,14 @@ class StepDetails(EventDetails):
 
 
 @dataclass(frozen=True)
+class OperatorNeededDetails(EventDetails):
+    """The details of `NEEDS_OPERATOR`. `is_planned` is set at a manual step."""
+
+    reason: str = ""
+    is_planned: bool = False
+
+
+@dataclass(frozen=True)
 class OperatorNotificationDetails(EventDetails):
     """The details of `OPERATORS_NOTIFIED` and `NO_OPERATOR_NOTIFIED`."""
 

@@ -13,7 +13,8 @@ from apps.playbooks.definition import Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.interventions.open_step import OpenStep, find_open_step
-from apps.rollbacks.models import Finding, Rollback, Step
+from apps.rollbacks.models import Finding, Rollback, RollbackGroup, Step
+from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.effect_types import Effects
@@ -211,3 +212,23 @@ def _get_code_key(member: Member) -> Hashable:
     if source is None or target is None or source == target or (member.plan and not member.effects.release):
         return None
     return source.service_id, source.commit or source.pk, target.commit or target.pk
+
+
+def awaits_only_manual_steps(status: GroupStatus) -> bool:
+    """Return whether the group needs an operator although nothing has gone wrong in any environment."""
+    if status.group.state != RollbackState.NEEDS_OPERATOR or any(run.finished_at for run in status.unverified):
+        return False
+    waiting = [run for run in status.members if run.state == RollbackState.NEEDS_OPERATOR]
+    return bool(waiting) and all(LoadedRun(run, list(run.steps.all())).awaits_manual_step for run in waiting)
+
+
+def get_display_state(rollback: Rollback | RollbackGroup) -> str:
+    """Return the state for a badge, in which a manual step is not a problem. Queries only if an operator is needed."""
+    if rollback.state != RollbackState.NEEDS_OPERATOR:
+        return rollback.state
+    if isinstance(rollback, RollbackGroup):
+        members = rollback.members.select_related("plan", "approval_request").prefetch_related("steps")
+        is_planned = awaits_only_manual_steps(GroupStatus(rollback, list(members)))
+    else:
+        is_planned = LoadedRun(rollback, list(rollback.steps.all())).awaits_manual_step
+    return "manual_step" if is_planned else rollback.state

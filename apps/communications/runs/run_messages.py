@@ -45,11 +45,13 @@ class StoppedMessage:
     subject: str
     body: str
     link_path: str
+    is_planned: bool
 
     @property
     def text(self) -> str:
         """The body followed by the link, for channels that do not add a link of their own."""
-        return f"{self.body}\nChoose an action: {settings.BASE_URL}{self.link_path}"
+        prompt = "Open the step" if self.is_planned else "Choose an action"
+        return f"{self.body}\n{prompt}: {settings.BASE_URL}{self.link_path}"
 
 
 def build_stopped_message(run: Rollback) -> StoppedMessage | None:
@@ -59,8 +61,9 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
     failure = build_summary(run, plan, steps)
     if failure is None:
         return None
-    subject = format_request_subject("Action needed", run.approval_request, run.title)
-    lines = [f"Action needed: {run.title}"]
+    label = "Manual step" if failure.is_planned else "Action needed"
+    subject = format_request_subject(label, run.approval_request, run.title)
+    lines = [f"{label}: {run.title}"]
     # Warn about temporary settings that the run has left on, such as a maintenance page.
     for toggle in list_active_toggles(run, plan, steps):
         impact = VISITOR_IMPACT.get(toggle.name, "")
@@ -75,7 +78,7 @@ def build_stopped_message(run: Rollback) -> StoppedMessage | None:
         lines.append(f"Options: {', '.join(available_options)}")
     if run.is_still_worse:
         lines += describe_effectiveness(run)
-    return StoppedMessage(subject, "\n".join(lines), failure.step_url)
+    return StoppedMessage(subject, "\n".join(lines), failure.step_url, failure.is_planned)
 
 
 def build_stopped_group_message(
@@ -83,11 +86,17 @@ def build_stopped_group_message(
 ) -> StoppedMessage:
     """Build a coordinated rollback's message: the version in each environment, then why its members have stopped."""
     group = status.group
-    subject = fit_subject("Action needed: {}", group.title)
+    has_failed_member = any(run.finished_at for run in status.unverified)
+    is_planned = not has_failed_member and {message.is_planned for message in member_messages.values()} == {True}
+    label = "Manual step" if is_planned else "Action needed"
+    subject = fit_subject(label + ": {}", group.title)
     stuck_members = group_progress.filter_visible(list(member_messages), visibility)[:MAX_MEMBERS_DETAILED]
-    lines = [f"Action needed: {group.title}", group.reason, *group_progress.describe_stages(status, visibility)]
+    lines = [f"{label}: {group.title}"]
+    if not is_planned:
+        lines.append(group.reason)
+    lines += group_progress.describe_stages(status, visibility)
     lines += [f"\n{member_messages[member].body}" for member in stuck_members]
-    return StoppedMessage(subject, "\n".join(lines), group.get_absolute_url())
+    return StoppedMessage(subject, "\n".join(lines), group.get_absolute_url(), is_planned)
 
 
 def format_started_message(run: Rollback) -> str:

@@ -41,6 +41,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "cancelling": Mark("cancel", "progress", "Cancelling"),
         "cancelled": CANCELLED,
         "needs_operator": Mark("warning", "warning", "Action needed"),
+        "manual_step": Mark("progress", "progress", "Manual step"),
         "succeeded": Mark("done", "success", "Succeeded"),
         "failed": FAILED,
         "rejected": Mark("failed", "danger", "Rejected"),

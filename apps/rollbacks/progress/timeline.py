@@ -193,6 +193,10 @@ def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
 
 def _build_entry(event: Event) -> RunTimelineEntry:
     base_entry = build_entry(event)
+    if event.kind == events.NEEDS_OPERATOR.name:
+        details = events.OperatorNeededDetails.parse(event.details)
+        if details.is_planned:
+            return RunTimelineEntry(base_entry.id, base_entry.at, details.reason, icon="user")
     # The page's summary and the step's own entry already explain a failure.
     text = "Run failed." if event.kind == events.FAILED.name else base_entry.text.strip()
     state, subject_kind = STATE_BY_KIND.get(event.kind, ("", ""))

@@ -6,6 +6,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.requests.lifecycle import cast_vote
+from apps.communications.runs.run_messages import build_stopped_message
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks.interventions.requests import request_skip
 from apps.rollbacks.step_requests import withdraw_obsolete
@@ -72,6 +73,16 @@ def test_incident_and_api_link_to_the_manual_step(scenario):
     assert api.post(f"{path}/steps/1/mark-done", {}, "application/json").status_code == 202
 
 
+def test_manual_step_has_its_own_label_in_lists_and_notifications(scenario):
+    rollback = run_to_manual_step(scenario)
+    browser = sign_in(scenario.rae)
+    for url in ("/rollbacks/", rollback.get_absolute_url(), scenario.incident.get_absolute_url()):
+        html = browser.get(url).text
+        assert "Manual step" in html
+        assert "Action needed</span>" not in html
+    assert build_stopped_message(rollback).subject.startswith("Manual step: ")
+
+
 def test_gate_is_offered_only_to_its_approvers_and_can_be_rejected(scenario):
     lead = PersonFactory(organisation=scenario.organisation, roles=["technical-lead"])
     PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])
@@ -106,6 +117,7 @@ def test_manual_steps_are_completed_on_the_coordinated_page(fleet):
         url = fleet.run(group).get_absolute_url()
         context = sign_in(fleet.rae).get(url).context
         assert (list(context["failures"]), context["choices"]) == ([], None)
+        assert "Manual step" in sign_in(fleet.rae).get("/rollbacks/").text
         action = f"{get_member(group, environment).get_absolute_url()}steps/1/decision/"
         submit(fleet.rae, url, action, choice="adoption")
     assert fleet.run(group).state == "succeeded"

@@ -23,7 +23,7 @@ from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.planning.shared_freezes import FrozenStep, list_frozen_steps
 from apps.rollbacks.planning.title import format_environments
-from apps.rollbacks.presenters import LoadedRun
+from apps.rollbacks.presenters import LoadedRun, awaits_only_manual_steps
 from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState
 from rollback_portal.text import join_names
@@ -182,10 +182,7 @@ class GroupProgress:
     @cached_property
     def awaits_only_manual_steps(self) -> bool:
         """Whether the group needs an operator although nothing has gone wrong, even in a hidden environment."""
-        if self.group.state != RollbackState.NEEDS_OPERATOR or any(run.finished_at for run in self.status.unverified):
-            return False
-        waiting = [run for run in self.status.members if run.state == RollbackState.NEEDS_OPERATOR]
-        return bool(waiting) and all(LoadedRun(run, list(run.steps.all())).awaits_manual_step for run in waiting)
+        return awaits_only_manual_steps(self.status)
 
     @property
     def outcome(self) -> str:
