@@ -116,6 +116,14 @@ def test_standing_subscription_covers_later_visible_incidents_once(organisation,
     assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], [public]]
 
 
+def test_preview_accepts_the_browsers_line_endings(incident, ian, browser_for):
+    fields = {"audience": "stakeholder", "text": "One\r\nTwo", "show": "preview"}
+    url = reverse("status_pages:compose", args=[incident.pk])
+    preview = browser_for(ian).post(url, fields, headers={"HX-Request": "true"}).text
+    assert "Two" in preview
+    assert "U+000D" not in preview
+
+
 def test_preview_does_not_name_the_rules_of_a_hidden_service(organisation, incident, ian, amy, mail, browser_for):
     billing = EnvironmentFactory(service__organisation=organisation)
     add_environments(incident, [billing], by=ian)

@@ -204,7 +204,7 @@ class ComposerForm(forms.Form):
                 organisation_id=self.incident.organisation_id,
                 incident=copy_for_viewer(self.incident, FULL_VISIBILITY),  # delivery does not depend on the author
                 audience=audience,
-                text=values.get("text", ""),
+                text=normalize_newlines(values.get("text", "")),
                 subject=values.get("subject", ""),
                 phase=values.get("phase") or self.incident.state,
                 channel=values.get("channel", ""),
