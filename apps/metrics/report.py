@@ -54,6 +54,8 @@ class MetricResult:
 
     @property
     def value_label(self) -> str:
+        if isinstance(self.stats.median, timedelta):  # `value` is rounded, which can change the seconds
+            return self.metric.format_value(self.stats.median / timedelta(minutes=1))
         return self.metric.format_value(self.value)
 
     @property

@@ -65,3 +65,10 @@ def test_rates_and_missing_values_are_left_out(incident):
     rows = render_metrics_table(incident).splitlines()[2:]
     assert [row.split("|")[1].strip() for row in rows] == ["Time to detect", "Time to close", "Affected users"]
     assert set(ADVERSE_OUTCOMES) == {metric.name for metric in METRICS if metric.is_ratio}
+
+
+def test_time_to_close_agrees_with_the_summary(incident, ian):
+    Incident.objects.update(started_at=incident.resolved_at - timedelta(seconds=189.4))
+    incident.refresh_from_db()
+    assert "lasting 3m 9s" in lifecycle.start(incident, by=ian).latest_revision.summary
+    assert "| Time to close | 3m 9s |" in render_metrics_table(incident)
