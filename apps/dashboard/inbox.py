@@ -132,8 +132,8 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         other_tasks += [update for update in updates if update.state != "overdue"]
         other_tasks += _iter_failing_channels(person)
         other_tasks += _iter_readiness_problems(overview, person)
-        other_tasks += _iter_break_glass_reviews(person)
         other_tasks += _iter_postmortem_reviews(person)
+        other_tasks += _iter_break_glass_reviews(person)
         other_tasks += _iter_expiring_tokens(person)
         follow_ups += _iter_reviews_and_drills(ownership)
         other_tasks += sorted(follow_ups, key=lambda task: task.due_at or NO_DEADLINE)[:MAX_FOLLOW_UPS]
@@ -238,6 +238,7 @@ def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Pag
         .exclude(sender=person)
         .order_by("incident_id", "-is_recipient", "severity", "triggered_at")
         .distinct("incident_id")
+        .select_related("sender")
         .prefetch_related(Prefetch("notifications", Notification.objects.select_related("person", "connection")))
     )
     return {page.incident_id: page for page in pages}

@@ -193,7 +193,7 @@ class Overview:
             newest=Max("requested_at"),
         )
         inputs: list[object] = [approvals, get_open_items(self.organisation_id, self.visibility).count()]
-        inputs += self.triggered_pages.order_by("pk").values_list("pk", "level")
+        inputs += self.triggered_pages.order_by("pk").values_list("pk", "level", Count("notifications__delivered_at"))
         inputs += sorted(step.pk for step in self.manual_steps.values())
         for rollback in self.rollbacks:
             inputs += [rollback.number, rollback.state]

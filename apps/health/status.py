@@ -149,7 +149,7 @@ class Health:
     def summary(self) -> str:
         """`text` for a page that has the incident's chart, which is refreshed separately and shows the value."""
         texts = [measurement.summary or measurement.text for measurement in self._list_reported()]
-        return "; ".join([*(warning.text for warning in self.warnings), *texts])
+        return ". ".join([*(warning.text for warning in self.warnings), *texts])
 
     def _list_reported(self) -> list[Measurement]:
         """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""

@@ -188,7 +188,9 @@ def _attach_failure_emails(page: Page, level: PageLevel, people: Sequence[Person
 
 def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> None:
     if names and not page.is_direct:
-        details = {"names": join_names(names, "and"), "level": str(level.label), "title": page.title}
+        # At the last level, a manual page can go to responders who are not administrators.
+        label = "fallback" if page.sender_id and level == PageLevel.ADMINISTRATORS else str(level.label)
+        details = {"names": join_names(names, "and"), "level": label, "title": page.title}
         record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
 
 

@@ -8,8 +8,10 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.checklists.lifecycle import assign_task
 from apps.checklists.models import Item
+from apps.dashboard.overview import Overview
 from apps.drills.models import Drill
 from apps.incidents.lifecycle import resolve, take_command
 from apps.incidents.lifecycle.merging import merge
@@ -18,6 +20,7 @@ from apps.paging.manual_paging import send_page
 from apps.paging.models import Page
 from apps.people.users.erasure import erase
 from apps.playbooks.models import Playbook
+from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.support.scim import deprovision
 from tests.communications.support.paging import (
@@ -213,6 +216,8 @@ def test_declaration_pages_the_other_member_of_a_team_of_two(transactional_db, e
     run_workers()
     assert Page.objects.get().severity == "P0"
     assert list_paged_addresses() == [colleague.email]
+    assert Event.objects.get(kind="page.routed").details["level"] == "fallback"
+    assert "Repeats in" in Client().get(get_link_path(mail.outbox[-1].body)).text
 
 
 def test_declaration_option_follows_the_severity_until_the_user_changes_it(team, browser_for):
@@ -258,3 +263,12 @@ def test_erasure_removes_a_one_word_name_from_pages_and_tasks(team, incident):
     erase(person, by=team.admin)
     person.refresh_from_db()
     assert Page.objects.get().message == Item.objects.get().text == f"Ask {person.name}"
+
+
+def test_inbox_shows_the_message_and_reloads_on_delivery(team, incident, browser_for):
+    send_page(incident, by=team.primary, target=team.manager, message="Migration stuck")
+    digest = Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest
+    run_workers()
+    assert Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest != digest
+    inbox = browser_for(team.manager).get(reverse("incidents:pending_actions"))
+    assert "Paged by Pat Primary: Migration stuck" in inbox.text
