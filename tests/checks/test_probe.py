@@ -196,6 +196,17 @@ def test_steady_error_rate_of_single_requests_is_drawn_as_steady(environment):
     assert (metrics.error_percent, metrics.sample_description) == (30, "9 of 30 requests in 5 min")
 
 
+@pytest.mark.parametrize(
+    ("failures", "point_count"), [pytest.param([1] * 12, 11, id="outage"), pytest.param([0, 1] * 6, 7, id="partial")]
+)
+def test_release_that_was_rolled_back_quickly_stays_on_the_chart(environment, failures, point_count):
+    rounds = create_rounds(environment, *[0] * 40, *failures, *[0] * 40, requests=1)
+    for first_round in (rounds[40], rounds[-40]):
+        ProbeRound.objects.filter(at__gte=first_round.at).update(live_since=first_round.at)
+    points = readings.get_error_rate_series(environment, rounds[0].at)
+    assert sum(percent > 0 for _, percent in points) == point_count
+
+
 def test_metrics_compare_now_with_hour_before_release(environment):
     # 90 healthy rounds, then 6 with 4 of 10 requests failing. Latency is 100 ms plus the failure count.
     create_rounds(environment, *([0] * 90 + [4] * 6), every=10)

@@ -221,19 +221,21 @@ def exceeds_threshold(readings: Readings, threshold: float) -> bool:
 def _iter_points(windows: Sequence[ErrorSample], max_gap: timedelta) -> Iterator[Point]:
     """Yield a (time, error rate) chart point for each window of probe results.
 
-    Windows with few requests are too noisy to plot. The latest is plotted regardless, to show the current rate.
+    Windows with few requests are too noisy to plot, unless several rounds all passed or all failed. The latest is
+    plotted regardless, to show the current rate.
     """
-    largest_request_count = max((window.request_count for window in windows), default=0)
-    # Plot windows that are at least half full. With infrequent probes, even a full one is below MIN_SAMPLE_SIZE.
-    full_window_size = min(MIN_SAMPLE_SIZE, largest_request_count)
-    min_request_count = full_window_size / 2
+    # With infrequent probes or a short-lived release, even the release's largest window is below MIN_SAMPLE_SIZE.
+    largest_by_release: dict[datetime | None, int] = defaultdict(int)
+    for window in windows:
+        largest_by_release[window.live_since] = max(largest_by_release[window.live_since], window.request_count)
 
     previous_at: datetime | None = None
     for window in windows:
         if previous_at and window.measured_at - previous_at > max_gap:
             yield previous_at + max_gap, None  # a point without a value leaves a gap in the line
-        has_enough_requests = window.request_count >= min_request_count
+        is_half_full = window.request_count >= min(MIN_SAMPLE_SIZE, largest_by_release[window.live_since]) / 2
+        is_uniform = window.span > timedelta(0) and window.failure_count in (0, window.request_count)
         is_latest = window is windows[-1]
-        if has_enough_requests or is_latest:
+        if is_half_full or is_uniform or is_latest:
             yield window.measured_at, window.percent
         previous_at = window.measured_at
