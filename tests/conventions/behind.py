@@ -19,7 +19,7 @@ from packaging.utils import canonicalize_name
 from rollback_portal.instance.commands.check import DUMMY_ENV
 from rollback_portal.instance.data_dir import ROOT
 
-CONDA_LOCK_FILES = ("programs.lock", "programs-dev.lock")
+CONDA_LOCK_FILES = ("programs.lock", "programs-dev.lock", "programs-lint.lock")
 
 
 def main() -> None:

@@ -47,6 +47,7 @@ CHECKS = (
     Check("types", "-m mypy"),  # without its cache, it takes longer than all the others together
     Check("format", "-m ruff format --check ."),
     Check("lint", "-m ruff check ."),
+    Check("front end", "-m tests.conventions.frontend"),
     Check("names", "-m tests.conventions.naming"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
