@@ -94,4 +94,6 @@ def list_scripted_templates() -> set[str]:
     scripted = {name for name, source in sources.items() if find_scripts(source) or "<script" in source}
     while dependents := {name for name in sources.keys() - scripted if dependencies[name] & scripted}:
         scripted |= dependents
-    return {name for name in scripted.difference(*dependencies.values()) if "{% extends" in sources[name]}
+    # A template that extends a partial is itself a partial.
+    pages = {name for name, source in sources.items() if re.search(r"{% extends (?!\S*/_)", source)}
+    return scripted.difference(*dependencies.values()) & pages
