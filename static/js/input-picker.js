@@ -2,7 +2,11 @@
 {
   const PICKER = "[data-input-picker]";
   const getField = (picker) => picker.querySelector(".field :is(input, select)");
-  const splitList = (text) => text.split(",").map((item) => item.trim()).filter(Boolean);
+  const splitList = (text) =>
+    text
+      .split(",")
+      .map((item) => item.trim())
+      .filter(Boolean);
 
   function showSelection(picker) {
     const text = getField(picker).value.trim();
