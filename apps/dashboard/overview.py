@@ -46,7 +46,7 @@ from apps.readiness.results import ReadinessState
 from apps.releases.targets import TargetStatus, annotate_eligibility
 from apps.releases.verdicts import build_has_verdict_filter
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.status_pages.models import Update
 from apps.timeline.models import Visibility as Audience
 
@@ -126,7 +126,7 @@ class Overview:
     def manual_steps(self) -> dict[UUID, Step]:
         """The manual step that each run is waiting for, by run ID. No query unless a run needs an operator."""
         waiting_runs = [run for run in self.rollbacks if run.state == RollbackState.NEEDS_OPERATOR]
-        steps = Step.objects.filter(rollback__in=waiting_runs, kind="human", state=StepState.RUNNING)
+        steps = Step.objects.filter(rollback__in=waiting_runs, kind=StepKind.MANUAL, state=StepState.RUNNING)
         return {step.rollback_id: step for step in steps.only("rollback", "name")}
 
     @property

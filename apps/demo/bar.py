@@ -16,7 +16,7 @@ from apps.approvals.voters.voters import get_eligible_assignments
 from apps.demo import access
 from apps.demo.scenarios import SCENARIOS
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import ACTIVE_STATES, StepState
+from apps.rollbacks.states import ACTIVE_STATES, StepKind, StepState
 from apps.web.requests import Request
 
 ROLE_LABELS = {
@@ -90,5 +90,5 @@ def get_runs_awaiting_commit(person: Person) -> QuerySet[Rollback]:
     """Return the runs that have created a branch and now wait at a manual step, if the person can see them."""
     runs = Rollback.objects.filter(organisation=person.organisation, state__in=ACTIVE_STATES)
     with_branch = runs.filter(steps__action="create_branch", steps__state=StepState.SUCCEEDED)
-    waiting = with_branch.filter(steps__kind="human", steps__state=StepState.RUNNING).distinct()
+    waiting = with_branch.filter(steps__kind=StepKind.MANUAL, steps__state=StepState.RUNNING).distinct()
     return waiting if may(person, SEE_INTERNAL) else waiting.none()

@@ -16,7 +16,7 @@ from apps.playbooks import lifecycle as playbook_lifecycle
 from apps.playbooks.definition import ChecklistItem, Definition
 from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import StepKind, StepState
 from apps.timeline.audit_log import SYSTEM
 
 DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
@@ -76,7 +76,7 @@ def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetim
 
     An item's `proven_by` names a step that checks the same thing. The item is omitted if that step passed conclusively.
     """
-    passed_steps = run.steps.filter(kind__in=("check", "action"), state=StepState.SUCCEEDED)
+    passed_steps = run.steps.filter(kind__in=(StepKind.CHECK, StepKind.ACTION), state=StepState.SUCCEEDED)
     verified_step_names = {step.name for step in passed_steps if step.is_conclusive}
     return [
         {"text": item.text, "role": item.role, "due_at": _get_due_at(run, item, due_from) if due_from else None}

@@ -42,7 +42,7 @@ from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.remarks import find_schema_risk
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run
 from apps.timeline.audit_log import SYSTEM, System
 
@@ -351,7 +351,7 @@ def begin(rollback: Rollback, by: Person | System) -> None:
 def _reset_step_timers(rollback: Rollback) -> None:
     """Restart the timeouts of steps in progress, so that the pause does not count against them."""
     now = database_now()
-    rollback.steps.filter(state=StepState.RUNNING, kind="check").update(started_at=now)
+    rollback.steps.filter(state=StepState.RUNNING, kind=StepKind.CHECK).update(started_at=now)
     rollback.steps.filter(state=StepState.VERIFYING).update(applied_at=now)
     rollback.steps.filter(compensated=False, undo_until__isnull=False).update(undo_until=None)
 

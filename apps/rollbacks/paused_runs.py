@@ -31,7 +31,7 @@ from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, DefaultRule, evaluate_for_run, list_operator_roles
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.title import format_step_request_title
-from apps.rollbacks.states import RollbackState
+from apps.rollbacks.states import RollbackState, StepKind
 from apps.rollbacks.step_requests import RESUME_KIND
 
 RESUME_RULE_NAME = "Resume after a long pause"
@@ -149,7 +149,7 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
 
 def has_made_changes(rollback: Rollback) -> bool:
     """Return True if the run has made an attempt or a manual step was completed."""
-    completed_manual_steps = Step.objects.filter(rollback=rollback, kind="human", state="succeeded")
+    completed_manual_steps = Step.objects.filter(rollback=rollback, kind=StepKind.MANUAL, state="succeeded")
     return Attempt.objects.filter(rollback=rollback).exists() or completed_manual_steps.exists()
 
 

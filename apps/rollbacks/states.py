@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 from django.db.models import TextChoices
 
 
@@ -20,6 +22,15 @@ class RollbackState(TextChoices):
     REJECTED = "rejected", "Rejected"
     EXPIRED = "expired", "Expired"
     SUPERSEDED = "superseded", "Superseded"
+
+
+class StepKind(StrEnum):
+    """The kind of a planned step. Stored plans and rows return plain strings, so compare with `==`."""
+
+    ACTION = "action"
+    CHECK = "check"
+    MANUAL = "human"
+    GATE = "gate"
 
 
 class StepState(TextChoices):

@@ -30,7 +30,7 @@ from apps.rollbacks.outcomes.changes import describe_failure, get_changes
 from apps.rollbacks.outcomes.effects import store_effects
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.rollbacks.transitions import transition_run, transition_step
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
 from apps.timeline.event_kinds import EventKind
@@ -164,13 +164,13 @@ def _replay_step(run: Rollback, step: Step, timestamp: datetime, result: Rollbac
     with backdated(timestamp):
         transition_step(step, StepState.RUNNING)
         _record(events.STEP_STARTED, run, position=step.position, name=step.name, provider=step.provider)
-        if step.kind == "action":
+        if step.kind == StepKind.ACTION:
             _replay_attempt(run, step, timestamp, rejection)
 
     if rejection:
         failure_message = causes.describe(rejection)
         duration_seconds = 1.0
-    elif step.kind == "check" and result == "check_failed":
+    elif step.kind == StepKind.CHECK and result == "check_failed":
         failure_message = "GET / returned 503, expected 200."
         duration_seconds = step.timeout_seconds
     else:
@@ -229,14 +229,14 @@ def _replay_attempt(run: Rollback, step: Step, timestamp: datetime, cause: cause
 
 def _complete_step(run: Rollback, step: Step, timestamp: datetime) -> None:
     """Mark the step as succeeded, with scripted evidence for its kind of check or action."""
-    if step.kind == "check":
+    if step.kind == StepKind.CHECK:
         message = "GET / returned 200."
     elif step.action == "rollback":
         message = f"The public URL serves {run.target.version}."
         served_release.record_target_live(run)
     else:  # the action that moves sessions off the bad release
         message = f"{run.previous} no longer serves active sessions."
-    if step.kind == "action":
+    if step.kind == StepKind.ACTION:
         # An action's progress is shown in three stages: "requested", "accepted" and "serving". Complete the last one.
         step.indicators = {
             **step.indicators,

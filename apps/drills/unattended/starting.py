@@ -32,6 +32,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import CACHE_ROLE, PlanDraft, ProposalInput
+from apps.rollbacks.states import StepKind
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 
@@ -179,7 +180,7 @@ def _describe_unreadable_step(draft: PlanDraft) -> str:
     """Describe the first step that the drill could not undo because its original state is unreadable, or return ""."""
     for step in draft.steps:
         is_cleanup = bool(step.get("turns_off"))  # it ends a temporary mode, such as maintenance
-        needs_undo = step["kind"] == "action" and not is_cleanup and step["role"] != CACHE_ROLE
+        needs_undo = step["kind"] == StepKind.ACTION and not is_cleanup and step["role"] != CACHE_ROLE
         if not needs_undo:
             continue
         # "baseline" has the original state of each resource that could be read.

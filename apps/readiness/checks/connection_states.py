@@ -23,6 +23,7 @@ from apps.providers.runners import ACCESS_CODES, OUTDATED_CODE, is_runner_outdat
 from apps.readiness.context import CheckContext, is_required
 from apps.readiness.results import ReadinessState, classify_failure
 from apps.rollbacks.planning import StepRejectedError
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import ErrorCategory, Finding, Provider
 from rollback_portal.sdk.results import FIXABLE_CATEGORIES, INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
@@ -129,7 +130,7 @@ def _list_written_roles(context: CheckContext) -> set[str]:
     if context.definition is None:  # there is no playbook
         return {"hosting"}
     planned_steps = context.plan.steps if context.plan else ()
-    planned_roles = {step["role"] for step in planned_steps if step["kind"] == "action"}
+    planned_roles = {step["role"] for step in planned_steps if step["kind"] == StepKind.ACTION}
     # The plan omits conditional steps that do not apply now. The next release may need them, so add them back.
     return planned_roles | {step.role for step in context.definition.steps if isinstance(step, ActionStep)}
 

@@ -17,7 +17,7 @@ from apps.rollbacks.causes import is_fixable
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.replaced_credentials import find_replacement
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 
 FAILED_STEP_STATES = frozenset({StepState.FAILED, StepState.UNKNOWN})
 MAX_URL_INPUT_LENGTH = 500  # characters per input
@@ -95,7 +95,9 @@ def _changes_did_not_help(rollback: Rollback, failed_steps: Sequence[Step]) -> b
         is_optional = step.on_failure == "continue"
         if is_optional or has_provider_error:  # a provider error does not show whether the change works
             continue
-        failed_check_after_changes = step.kind == "check" and step.state == StepState.FAILED and has_applied_changes
+        failed_check_after_changes = (
+            step.kind == StepKind.CHECK and step.state == StepState.FAILED and has_applied_changes
+        )
         if step.applied_at or failed_check_after_changes:
             return True
     return False

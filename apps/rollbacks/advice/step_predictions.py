@@ -18,6 +18,7 @@ from apps.rollbacks.planning.preconditions import prepare_provider_check
 from apps.rollbacks.planning.provider_state import PartObservation, StepObservations
 from apps.rollbacks.planning.read_policy import ReadPolicy
 from apps.rollbacks.progress.steps import replace_references
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
 
@@ -86,7 +87,7 @@ def _iter_checks(
 ) -> Iterator[tuple[int, Callable[[], StepPrediction]]]:
     """Yield the position of each check step, with a callable that runs the check."""
     for spec in steps:
-        if spec["kind"] != "check":
+        if spec["kind"] != StepKind.CHECK:
             continue
         planned_step = PlannedStep(spec)
         if planned_step.compares_row_counts:
@@ -135,9 +136,9 @@ def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
 
 def _predict_action(spec: StepSpec, observations: Sequence[PartObservation]) -> StepPrediction:
     """Predict what a non-check step would do. `observations` has the state of each resource that it changes."""
-    if spec["kind"] == "human":
+    if spec["kind"] == StepKind.MANUAL:
         return StepPrediction(expected_action="The run would wait for this manual step to be completed.")
-    if spec["kind"] == "gate":
+    if spec["kind"] == StepKind.GATE:
         return StepPrediction(expected_action="The run would wait for approval.")
     is_message_step = spec.get("rendered_when_sent")
     if is_message_step:

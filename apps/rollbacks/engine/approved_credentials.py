@@ -10,6 +10,7 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.planning.approved_plan import CredentialsReplacedError
 from apps.rollbacks.planning.production_reach import GENERIC_HTTP_PROVIDER
 from apps.rollbacks.planning.replaced_credentials import find_replacement
+from apps.rollbacks.states import StepKind
 
 
 def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
@@ -42,7 +43,7 @@ def _guard_replaced_credentials(leased_run: LeasedRun, decision: Decision) -> De
     if is_notification_only:
         return decision
     # For a check step, `Verify` runs the step itself. Otherwise it only polls for the result of an earlier request.
-    only_polls_result = isinstance(decision, Verify) and planned_step.kind != "check"
+    only_polls_result = isinstance(decision, Verify) and planned_step.kind != StepKind.CHECK
     if only_polls_result:
         return decision
     try:

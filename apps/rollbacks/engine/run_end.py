@@ -18,7 +18,14 @@ from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.planning.effects import get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import StepSpec, load_plan
 from apps.rollbacks.planning.shared_freezes import list_frozen_steps
-from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepState
+from apps.rollbacks.states import (
+    APPLIED_STATES,
+    FINAL_STATES,
+    STEP_IN_PROGRESS_STATES,
+    RollbackState,
+    StepKind,
+    StepState,
+)
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit import update
@@ -30,7 +37,7 @@ def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause
     """Stop the run for an operator's decision. Nothing is sent until then."""
     with leased_run.fenced_if_unchanged() as run:
         step = leased_run.steps[position]
-        is_planned = step.kind == "human" and step.state in STEP_IN_PROGRESS_STATES
+        is_planned = step.kind == StepKind.MANUAL and step.state in STEP_IN_PROGRESS_STATES
         mark_needs_operator(run, step, reason, cause, is_planned=is_planned)
 
 
@@ -41,7 +48,7 @@ def mark_needs_operator(
 
     `is_planned` means that nothing went wrong: the run has reached a manual step.
     """
-    is_automated_step_running = step.state in STEP_IN_PROGRESS_STATES and step.kind != "human"
+    is_automated_step_running = step.state in STEP_IN_PROGRESS_STATES and step.kind != StepKind.MANUAL
     if is_automated_step_running:
         transition_step(step, StepState.UNKNOWN, message=reason, cause=cause)
     elif cause and cause != step.cause:  # for example, undoing a finished step failed: keep its state, note the cause

@@ -36,6 +36,7 @@ from apps.rollbacks.states import (
     AttemptState,
     RollbackState,
     StepApprovalState,
+    StepKind,
     StepState,
 )
 from rollback_portal.text import format_count
@@ -145,7 +146,7 @@ def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) 
 
     A baseline must be taken before any step that may change data, and at the latest before the check itself.
     """
-    may_change_data = step.kind != "check"
+    may_change_data = step.kind != StepKind.CHECK
     lacks_own_baseline = step.needs_baseline_row_counts
     if isinstance(decision, BeginStep) and (may_change_data or lacks_own_baseline):
         for check in run.steps:
@@ -173,9 +174,9 @@ def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
         return AskOperator(step.position, step.message, step.cause)
     if step.row_count_error:
         return _request_manual_comparison(step)
-    if step.state == StepState.VERIFYING or step.kind == "check":
+    if step.state == StepState.VERIFYING or step.kind == StepKind.CHECK:
         return Verify(step.position)
-    if step.kind == "human":
+    if step.kind == StepKind.MANUAL:
         return AskOperator(step.position, f"Complete step {step.position} manually: {step.name}")
     return _decide_next_part(step, now)
 
@@ -194,7 +195,7 @@ def _decide_step_start(step: StepSnapshot) -> Decision:
         return Idle()
     if step.approval_state == StepApprovalState.REFUSED:
         return AskOperator(step.position, step.message)
-    return PassGate(step.position) if step.kind == "gate" else BeginStep(step.position)
+    return PassGate(step.position) if step.kind == StepKind.GATE else BeginStep(step.position)
 
 
 def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
@@ -365,7 +366,7 @@ def _may_be_on(step: StepSnapshot) -> bool:
     """Return True if the step may have turned on a toggle, such as maintenance mode, and was not undone."""
     if not step.turns_on or step.compensated:
         return False
-    is_started_manual_step = step.kind == "human" and step.state in STARTED_MANUAL_STATES
+    is_started_manual_step = step.kind == StepKind.MANUAL and step.state in STARTED_MANUAL_STATES
     if step.state == StepState.SUCCEEDED or is_started_manual_step:
         return True
     return any(attempt.state in POSSIBLY_APPLIED_STATES for attempts in step.attempts.values() for attempt in attempts)

@@ -12,6 +12,7 @@ from apps.releases.tracking import record_build_live, record_went_live
 from apps.rollbacks.models import Rollback, Step, StoredBuild
 from apps.rollbacks.outcomes.commits.builds import as_deployment, is_built_by
 from apps.rollbacks.outcomes.commits.queue import get_repository_links, request_comparison
+from apps.rollbacks.states import StepKind
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Build
@@ -31,7 +32,7 @@ def record_build(run: Rollback, steps: Mapping[int, Step], position: int, build:
     """
     step = steps[position]
     identity = ReleaseIdentity(commit=build.commit, reference=build.reference)
-    if step.kind == "check" and not is_built_by(steps.values(), identity):
+    if step.kind == StepKind.CHECK and not is_built_by(steps.values(), identity):
         return  # the check found a build that may be someone else's, which polling records
     stored = StoredBuild(
         reference=build.reference, commit=build.commit, url=sanitise_url(build.url), is_live=build.is_live

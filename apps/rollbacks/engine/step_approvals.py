@@ -37,7 +37,7 @@ from apps.rollbacks.planning.formatting import (
 )
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.title import format_step_request_title
-from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepKind, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit import update
@@ -132,14 +132,16 @@ def get_approval_facts(approval_request: ApprovalRequest) -> list[Fact]:
     steps = list(step.rollback.steps.prefetch_related("attempts"))
     spec = load_planned_steps(step.rollback)[step.position].spec
     facts = []
-    if step.kind != "gate":  # a gate only waits for approval
+    if step.kind != StepKind.GATE:  # a gate only waits for approval
         facts.append(Fact("Action", f"{get_executor_name(spec)}: {describe_step(spec)}"))
     if undo := spec.get("undo"):
         facts.append(Fact("Undo", undo))
     applied_positions_text = format_ranges(summarise_outcomes(steps).applied)  # a number, or ranges
     noun = "Step" if applied_positions_text.isdigit() else "Steps"
     facts.append(Fact("Completed steps", f"{noun} {applied_positions_text}" if applied_positions_text else "None"))
-    completed_actions = [other for other in steps if other.kind == "action" and other.state == StepState.SUCCEEDED]
+    completed_actions = [
+        other for other in steps if other.kind == StepKind.ACTION and other.state == StepState.SUCCEEDED
+    ]
     details = get_build_details(step.rollback) if get_planned_effects(step.rollback).find(EffectKind.BUILD) else None
     if details:
         facts.append(Fact("Changes", details.summary))

@@ -20,7 +20,7 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Indicator, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import StepKind, StepState
 from apps.rollbacks.transitions import record_run_event, transition_step
 from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
 from apps.timeline.audit import update
@@ -48,10 +48,10 @@ def verify(leased_run: LeasedRun, position: int) -> float:
     """Poll the step at `position` once and record the result. Return the seconds until the next poll."""
     planned_step = leased_run.planned_steps[position]
     step = leased_run.steps[position]
-    if step.kind == "action" and step.state == StepState.RUNNING:
+    if step.kind == StepKind.ACTION and step.state == StepState.RUNNING:
         _mark_verifying(leased_run, position)
     journal = Journal()  # collects the requests for the run's log
-    if step.kind == "check":
+    if step.kind == StepKind.CHECK:
         verification = _run_check_step(leased_run, planned_step, journal)
     else:
         verification = _verify_action(leased_run, planned_step, journal)
@@ -130,14 +130,14 @@ def _is_final_violation(step: Step, verification: Verification) -> bool:
     if verification.status is not VerificationStatus.VIOLATED:
         return False
     is_row_count_check = bool(verification.counts)  # lost rows do not come back
-    return step.kind == "action" or is_row_count_check  # other checks may still pass before they time out
+    return step.kind == StepKind.ACTION or is_row_count_check  # other checks may still pass before they time out
 
 
 def _get_poll_interval(leased_run: LeasedRun, position: int) -> float:
     planned_step = leased_run.planned_steps[position]
     if planned_step.is_provider_check:
         return provider_checks.get_poll_seconds(planned_step)
-    if leased_run.steps[position].kind == "action":
+    if leased_run.steps[position].kind == StepKind.ACTION:
         return max(POLL_SECONDS, planned_step.provider.get_rollout_poll_seconds())
     # An error rate check sends many requests per poll, so poll it less often to spare the failing site.
     sends_many_requests = "failing_percent" in planned_step.spec.get("check", {})
@@ -305,7 +305,7 @@ def _apply_readings(step: Step, verification: Verification, planned_step: Planne
     if verification.workflow_url:
         url = sanitise_url(verification.workflow_url)
         step.baseline = {**step.baseline, "workflow_url": url, "workflow_commit": verification.workflow_commit}
-    if step.kind == "action":
+    if step.kind == StepKind.ACTION:
         indicator: Indicator = {
             "state": MARK_BY_STATUS[verification.status],
             "text": verification.message,
@@ -344,7 +344,7 @@ def _handle_denial(run: Rollback, step: Step, cause: Cause) -> None:
 
 def _handle_timeout(run: Rollback, step: Step, verification: Verification, cause: Cause | None) -> None:
     """End a step that timed out. A required action that is still unverified waits for an operator."""
-    if step.kind == "check":
+    if step.kind == StepKind.CHECK:
         _handle_check_timeout(run, step, verification.status, verification.message, cause)
     elif step.on_failure == "continue":
         _mark_failed(run, step, verification.message, cause)

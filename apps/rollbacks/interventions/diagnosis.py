@@ -23,7 +23,7 @@ from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_con
 from apps.rollbacks.planning.formatting import get_executor_name
 from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.steps import format_with_versions, list_readings
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import StepKind, StepState
 from apps.rollbacks.verification import error_baseline
 from apps.rollbacks.verification.measured_window import get_last_change_at
 from apps.rollbacks.verification.provider_checks import run_provider_check
@@ -78,7 +78,7 @@ def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
     findings = _describe_earlier_steps(rollback, step)
     attempts = list(step.attempts.all())
     findings += [_describe_attempts(group, rollback) for group in group_attempts(attempts)]
-    if step.kind == "action" and not attempts:
+    if step.kind == StepKind.ACTION and not attempts:
         findings.append(Finding(mark="none", text="No request has been sent for this step."))
 
     has_provider_error = bool(step.cause)
@@ -122,9 +122,9 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     """Read the current state from the provider or the checked URL. Call outside a transaction."""
     planned_steps = load_planned_steps(rollback)
     planned_step = planned_steps[step.position]
-    if step.kind == "check" and not planned_step.is_provider_check:
+    if step.kind == StepKind.CHECK and not planned_step.is_provider_check:
         return [_read_url_check(rollback, planned_step)]
-    if step.kind not in {"action", "check"}:  # manual steps and approvals have no external state
+    if step.kind not in {StepKind.ACTION, StepKind.CHECK}:  # manual steps and approvals have no external state
         return []
     try:
         access = planned_step.get_read_access(rollback)
@@ -133,7 +133,7 @@ def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
     except (DecryptionError, EncryptionKeysError) as error:
         return [_build_unreadable_reading(str(error))]
 
-    if step.kind == "check":
+    if step.kind == StepKind.CHECK:
         last_change_at = get_last_change_at(planned_steps, rollback.steps.all())
         fetch = partial(run_provider_check, planned_step, access, step.baseline, last_change_at)
         to_reading = partial(_convert_check_result, rollback)
@@ -248,9 +248,9 @@ def _get_outcome(step: Step, *, was_marked_done: bool) -> Finding | None:
         return Finding("failed", "Failed")
     if step.state != StepState.SUCCEEDED:
         return None
-    if was_marked_done or step.kind == "human":
+    if was_marked_done or step.kind == StepKind.MANUAL:
         return Finding("unknown", "Marked as done, not verified")
-    return Finding("passed", "Approved" if step.kind == "gate" else "Completed and verified")
+    return Finding("passed", "Approved" if step.kind == StepKind.GATE else "Completed and verified")
 
 
 def _describe_attempts(group: AttemptGroup, rollback: Rollback) -> Finding:
@@ -262,4 +262,4 @@ def get_source_name(step: Step) -> str:
     """Return the name of the provider or URL that the step reads, for the heading of its readings."""
     if step.provider:
         return registry.get_provider(step.provider).name
-    return "the public URL" if step.kind == "check" else ""
+    return "the public URL" if step.kind == StepKind.CHECK else ""

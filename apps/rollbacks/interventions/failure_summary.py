@@ -27,7 +27,7 @@ from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.attempt_groups import AttemptGroup, group_attempts
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.steps import format_with_versions
-from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepState
+from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepKind, StepState
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
 
@@ -216,7 +216,7 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.UNDO_FAILED
     if is_approval_denied(step):
         return StopKind.NOT_APPROVED
-    if step.kind == "human" and step.state == StepState.RUNNING:
+    if step.kind == StepKind.MANUAL and step.state == StepState.RUNNING:
         return StopKind.MANUAL
     if step.state not in STUCK_STEP_STATES:  # neither failed nor unknown, so the step itself has no problem
         return StopKind.INTERRUPTED
@@ -225,7 +225,7 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
 
 def _classify_stuck_step(plan: PlanDocument, step: Step) -> StopKind:
     """Classify a step whose state is FAILED or UNKNOWN by how far its requests to the provider got."""
-    is_attempted_action = step.kind == "action" and has_run(step)
+    is_attempted_action = step.kind == StepKind.ACTION and has_run(step)
     if not is_attempted_action:  # such as a check, or an action that sent no request
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
     if step.applied_at:  # the provider accepted every request
@@ -241,7 +241,7 @@ def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:
     changes = list(get_changes(steps, plan))
     # Messages do not change production, so one is listed only if it is unknown whether it was sent.
     for step in steps:
-        if step.kind == "action" and step.role in MESSAGE_ROLES:
+        if step.kind == StepKind.ACTION and step.role in MESSAGE_ROLES:
             spec = plan["steps"][step.position - 1]
             change = get_step_change(step, spec)
             if change.effect == Outcome.UNKNOWN:

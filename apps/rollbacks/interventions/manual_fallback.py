@@ -14,13 +14,13 @@ from apps.rollbacks.interventions.requests import retry_may_duplicate
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import CredentialsReplacedError, load_planned_steps
 from apps.rollbacks.planning.manual_instructions import build_action_instructions
-from apps.rollbacks.states import STUCK_STEP_STATES
+from apps.rollbacks.states import STUCK_STEP_STATES, StepKind
 
 
 def get_manual_fallback(rollback: Rollback, step: Step, person: Person) -> str:
     """Return the instructions in Markdown, or "" unless the person could also have the portal retry the step now."""
     is_denied = step.cause and causes.is_fixable(step.cause) and step.cause["phase"] in ("baseline", "request")
-    if not is_denied or step.kind != "action" or step.state not in STUCK_STEP_STATES or step.applied_at:
+    if not is_denied or step.kind != StepKind.ACTION or step.state not in STUCK_STEP_STATES or step.applied_at:
         return ""
     if rollback.compensating or not needs_decision(rollback, step) or not permissions.may_operate(person, rollback):
         return ""

@@ -11,7 +11,7 @@ from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.progress.forecast import find_step_awaiting_approval
 from apps.rollbacks.progress.pending_cleanup import ActiveToggle
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.rollbacks.step_requests import ENDING_RUN_STATES
 
 
@@ -41,7 +41,7 @@ def find_open_step(
         return None
     if rollback.state == RollbackState.NEEDS_OPERATOR:
         step = find_current_step(rollback, steps, active_toggles)
-        if step and step.kind == "human" and step.state == StepState.RUNNING:
+        if step and step.kind == StepKind.MANUAL and step.state == StepState.RUNNING:
             return OpenStep(step, WaitKind.MANUAL)
         return None
     if step := find_step_awaiting_approval(steps):

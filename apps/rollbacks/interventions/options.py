@@ -38,6 +38,7 @@ from apps.rollbacks.states import (
     STEP_IN_PROGRESS_STATES,
     STUCK_STEP_STATES,
     RollbackState,
+    StepKind,
     StepState,
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
@@ -90,7 +91,7 @@ def list_options(rollback: Rollback, step: Step, person: Person | None, *, in_br
         choices = _list_resume_options(rollback, step, denial_reason)
     elif is_approval_denied(step):
         choices = _list_unapproved_step_options(rollback, step, denial_reason)
-    elif step.kind == "human":
+    elif step.kind == StepKind.MANUAL:
         choices = _list_manual_step_options(rollback, step, denial_reason)
     else:
         choices = _list_automated_step_options(rollback, step, denial_reason)
@@ -151,7 +152,7 @@ def needs_decision(rollback: Rollback, step: Step) -> bool:
         return False
     if is_abandoned(rollback, step):  # the run has given up on the step, and is only undoing changes or cleaning up
         return False
-    awaits_manual_work = step.kind == "human" and step.state == StepState.RUNNING
+    awaits_manual_work = step.kind == StepKind.MANUAL and step.state == StepState.RUNNING
     return step.state in STUCK_STEP_STATES or is_approval_denied(step) or awaits_manual_work
 
 
@@ -217,7 +218,7 @@ def _build_retry_option(rollback: Rollback, step: Step, provider_name: str, deni
 
 def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_duplicate: bool) -> str:
     """Explain what a retry sends and whether it is safe, based on the step's progress and idempotency class."""
-    if step.kind == "check":
+    if step.kind == StepKind.CHECK:
         source = provider_name if step.provider else "the URL"
         return f"Polls {source} until the check passes or times out. Read-only."
     if may_duplicate:
@@ -319,7 +320,7 @@ def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> 
             is_suggested=True,
         )
     ]
-    if step.state == StepState.PENDING and step.kind != "gate":  # an approval step cannot be skipped
+    if step.state == StepState.PENDING and step.kind != StepKind.GATE:  # an approval step cannot be skipped
         choices.append(_build_skip_option(rollback, step, denial_reason))
     return choices
 
@@ -357,7 +358,7 @@ def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason:
             icon="rotate-ccw",
         ),
     ]
-    if step.kind != "gate":  # an approval step cannot be skipped
+    if step.kind != StepKind.GATE:  # an approval step cannot be skipped
         choices.append(_build_skip_option(rollback, step, denial_reason))
     return choices
 
@@ -367,7 +368,7 @@ def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> 
     steps = list(rollback.steps.prefetch_related("attempts"))
     active_toggles = list_active_toggles(rollback, load_plan(rollback), steps)
     rows = [
-        {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == "human"}
+        {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == StepKind.MANUAL}
         for run_step in steps
     ]
     rows_with_cleanup = annotate_cleanup(rows, active_toggles)

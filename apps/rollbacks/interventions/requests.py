@@ -43,6 +43,7 @@ from apps.rollbacks.states import (
     AttemptState,
     RollbackState,
     StepApprovalState,
+    StepKind,
     StepState,
 )
 from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
@@ -117,7 +118,7 @@ def request_adoption(
 
     `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
     """
-    is_manual = rollback.steps.filter(position=position, kind="human").exists()
+    is_manual = rollback.steps.filter(position=position, kind=StepKind.MANUAL).exists()
     # A manual step waits as RUNNING. Completing it follows the plan, so it needs no reason.
     step = _lock_stuck_step(rollback, position, by, None if is_manual else reason, StepState.RUNNING)
     needs_evidence = not is_manual or load_planned_steps(step.rollback)[position].spec["evidence"]
@@ -165,7 +166,7 @@ def preview_request(
 
 def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
     """Return True if a retry could apply the step's change twice."""
-    if step.kind != "action":
+    if step.kind != StepKind.ACTION:
         return False
     if step.applied_at:  # the provider accepted the request, so a retry only verifies it
         return False

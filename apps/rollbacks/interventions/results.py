@@ -24,6 +24,7 @@ from apps.rollbacks.states import (
     STUCK_STEP_STATES,
     RollbackState,
     StepApprovalState,
+    StepKind,
     StepState,
 )
 from apps.rollbacks.step_requests import ENDING_RUN_STATES, is_early_end
@@ -133,11 +134,11 @@ def require_passing(step: Step) -> None:
 
 def require_skippable(rollback: Rollback, step: Step) -> None:
     """Raise `ApplicationError` for an approval step, a step in progress, or a cleanup step that is still needed."""
-    if step.kind == "gate":
+    if step.kind == StepKind.GATE:
         raise ApplicationError("Approval steps cannot be skipped. Request approval again instead.", code="gate")
     if reason := get_dependency_reason(rollback, step):
         raise ApplicationError(reason, code="step_required", state=rollback.state)
-    is_waiting_for_person = step.kind == "human"
+    is_waiting_for_person = step.kind == StepKind.MANUAL
     is_in_soak_period = bool(step.hold_progress)  # a check that has passed, and must now keep passing for a while
     is_safe_to_interrupt = is_waiting_for_person or is_in_soak_period
     if step.state == StepState.RUNNING and not is_safe_to_interrupt:
@@ -155,7 +156,9 @@ def require_skippable(rollback: Rollback, step: Step) -> None:
 
 def get_dependency_reason(rollback: Rollback, step: Step) -> str:
     """Return why a manual step, such as a safety copy, cannot be skipped, or ""."""
-    if step.kind == "human" and (position := load_planned_steps(rollback)[step.position].spec.get("required_by")):
+    if step.kind == StepKind.MANUAL and (
+        position := load_planned_steps(rollback)[step.position].spec.get("required_by")
+    ):
         return f"Step {position} relies on this step, so it cannot be skipped. Complete it, or cancel the run."
     return ""
 
@@ -163,7 +166,7 @@ def get_dependency_reason(rollback: Rollback, step: Step) -> str:
 def reset_for_retry(step: Step) -> None:
     """Reset the step's attempt budget and move it back to running."""
     reset_attempt_budget(step)
-    if step.kind == "check":  # restart its timeout, and the period for which it must keep passing
+    if step.kind == StepKind.CHECK:  # restart its timeout, and the period for which it must keep passing
         step.started_at = None
         step.hold_progress = None
         step.save(update_fields=["started_at", "hold_progress"])

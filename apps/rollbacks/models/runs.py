@@ -37,6 +37,7 @@ from apps.rollbacks.states import (
     RollbackState,
     StageState,
     StepApprovalState,
+    StepKind,
     StepState,
 )
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
@@ -278,7 +279,7 @@ class Step(OrganisationRow):
     rollback = TenantForeignKey(Rollback, related_name="steps", db_index=False)
     position = models.PositiveSmallIntegerField()
     name = models.CharField(max_length=200)
-    kind = models.CharField(max_length=12)  # action, check, human, gate
+    kind = models.CharField(max_length=12)  # a `StepKind` value
     role = models.CharField(max_length=20, blank=True)
     provider = models.CharField(max_length=40, blank=True)
     action = models.CharField(max_length=60, blank=True)
@@ -337,8 +338,8 @@ class Step(OrganisationRow):
     @property
     def is_passive(self) -> bool:
         """Whether the step is a check, or a notification that has not started."""
-        return self.kind == "check" or (
-            self.kind == "action" and self.state == StepState.PENDING and self.role in NOTIFICATION_ROLES
+        return self.kind == StepKind.CHECK or (
+            self.kind == StepKind.ACTION and self.state == StepState.PENDING and self.role in NOTIFICATION_ROLES
         )
 
     @property

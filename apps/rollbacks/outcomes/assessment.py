@@ -32,7 +32,7 @@ from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, j
 from apps.rollbacks.outcomes.worse import select_cause
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.states import STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES
+from apps.rollbacks.states import STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES, StepKind
 
 # Without a sign of a crash, failures may be a slow start: allow for that, and for health to show the recovery.
 SLOW_START_ALLOWANCE = MAX_START_UP_DURATION + 2 * MIN_WINDOW
@@ -96,7 +96,11 @@ class Assessment:
     @cached_property
     def _other_changes(self) -> list[Step]:
         checks = {spec["position"] for spec in load_plan(self.run)["steps"] if spec.get("replaces_check")}
-        changes = [step for step in self._steps if step.kind in ("action", "human") and step.position not in checks]
+        changes = [
+            step
+            for step in self._steps
+            if step.kind in (StepKind.ACTION, StepKind.MANUAL) and step.position not in checks
+        ]
         return [step for step in changes if step not in self._switch_steps]
 
     @cached_property

@@ -12,9 +12,9 @@ from apps.playbooks.definition import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec
-from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepState
+from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepKind, StepState
 
-CHANGING_KINDS = ("action", "human")
+CHANGING_KINDS = (StepKind.ACTION, StepKind.MANUAL)
 
 
 class Outcome(TextChoices):
@@ -95,7 +95,7 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
     """
     # `is_finished` is True for a failed step with `on_failure: continue`, which did not stop the run.
     failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
-    if failed is None or failed.kind != "action":
+    if failed is None or failed.kind != StepKind.ACTION:
         return ""
     own_changes = [change for change in changes if change.position == failed.position]
     other_changes = [change for change in changes if change.position != failed.position]
@@ -115,18 +115,18 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
 
 def has_run(step: Step) -> bool:
     """Return whether a step sent a request or, for other kinds than actions, was started."""
-    return bool(step.attempts.all()) if step.kind == "action" else step.started_at is not None
+    return bool(step.attempts.all()) if step.kind == StepKind.ACTION else step.started_at is not None
 
 
 def is_marked_done(step: Step) -> bool:
     """Return whether an action succeeded only because operators marked it as done, without verification."""
     is_verified = "serving" in step.indicators and step.indicators["serving"]["state"] == "done"
-    return step.kind == "action" and step.state == StepState.SUCCEEDED and not is_verified
+    return step.kind == StepKind.ACTION and step.state == StepState.SUCCEEDED and not is_verified
 
 
 def get_step_change(step: Step, planned: StepSpec) -> Change:
     """Derive what a step has changed from its state and the requests (attempts) that it sent to the provider."""
-    if step.kind == "human":
+    if step.kind == StepKind.MANUAL:
         return Change(step.position, step.name, _manual_effect(step))
 
     # A part is one of several items that a step changes, such as a feature flag.

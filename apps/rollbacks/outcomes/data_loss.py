@@ -14,7 +14,7 @@ from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.outcomes.changes import CHANGING_KINDS, Outcome, get_changes
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, parse_plan
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import StepKind, StepState
 from rollback_portal.sdk.contract import Risk
 
 HAS_PLANNED_LOSS = ~Q(approval_request__losses=[])
@@ -139,5 +139,5 @@ def _is_main_step(entry: StepSpec) -> bool:
     """Return True if the step replaces the release, is destructive, is manual or acts on the database."""
     replaces_release = entry.get("serves_traffic") or entry.get("changes_release")
     is_destructive = entry.get("risk") == Risk.DESTRUCTIVE
-    is_manual_work = entry["kind"] == "human" and "unavailable_reason" not in entry
+    is_manual_work = entry["kind"] == StepKind.MANUAL and "unavailable_reason" not in entry
     return bool(replaces_release or is_destructive or is_manual_work or entry.get("role") == "database")

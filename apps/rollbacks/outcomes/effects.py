@@ -18,7 +18,7 @@ from apps.rollbacks.outcomes.commits.builds import find_build, is_built_by
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import derive_effects, list_switch_steps
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
-from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, StepState
+from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, StepKind, StepState
 from apps.timeline.audit import update
 
 DEPLOYING_OPERATIONS = (Operation.SHIP_BUILD, Operation.REVERT_PULL_REQUEST)
@@ -67,7 +67,7 @@ def makes_target_live(run: Rollback) -> bool:
     A host that reports what it serves has the last word on a switch by a workflow or a manual step.
     """
     switch_steps = list_switch_steps(load_plan(run), assume_switch=True)  # older plans lack `assumes_switch`
-    if any(step.get("serves_traffic") and step["kind"] == "action" for step in switch_steps):
+    if any(step.get("serves_traffic") and step["kind"] == StepKind.ACTION for step in switch_steps):
         return True
     return bool(switch_steps) and get_hosting_connection(run.environment) is None
 
@@ -97,7 +97,7 @@ def _is_verified(effect: Effect, specs: Mapping[int, StepSpec], steps: Sequence[
     switches_traffic = effect.kind == EffectKind.RELEASE and effect.operation != Operation.ROLL_BACK_BACKEND
     if switches_traffic:  # only a step that checks the public URL proves it
         steps = [step for step in steps if specs[step.position].get("serves_traffic")]
-    return bool(steps) and not any(step.kind == "human" or is_marked_done(step) for step in steps)
+    return bool(steps) and not any(step.kind == StepKind.MANUAL or is_marked_done(step) for step in steps)
 
 
 def _confirm_switch(run: Rollback, effect: Effect) -> Effect:

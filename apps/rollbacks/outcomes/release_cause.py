@@ -16,7 +16,7 @@ from apps.releases.tracking import ReleaseCause
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.commits.builds import is_built_by
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepState
+from apps.rollbacks.states import OPEN_ATTEMPT_STATES, POSSIBLY_APPLIED_STATES, PROGRESSING_STATES, StepKind, StepState
 
 SETTLE_WINDOW = timedelta(minutes=1)  # host changes this soon after a run are attributed to it
 BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge, build or rollout to go live
@@ -63,7 +63,7 @@ def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
     """
     # `first_call_at` is set only once a call has ended, so also consider calls in progress. `Least` ignores NULLs.
     open_attempts = Attempt.objects.filter(rollback=OuterRef("pk"), state__in=sorted(OPEN_ATTEMPT_STATES))
-    manual_steps = Step.objects.filter(rollback=OuterRef("pk"), kind="human").order_by("started_at")
+    manual_steps = Step.objects.filter(rollback=OuterRef("pk"), kind=StepKind.MANUAL).order_by("started_at")
     acted_at = Least(
         "first_call_at",
         Subquery(open_attempts.values("intended_at")[:1]),
@@ -129,7 +129,7 @@ def _describe_run(run: Rollback, *, is_target: bool) -> ReleaseCause:
         is_undo=is_switching_back,
         is_in_progress=run.state in PROGRESSING_STATES,
         is_switch_done=run.steps.filter(
-            position__in=positions, kind="action", state=StepState.SUCCEEDED, compensated=False
+            position__in=positions, kind=StepKind.ACTION, state=StepState.SUCCEEDED, compensated=False
         ).exists(),
     )
 

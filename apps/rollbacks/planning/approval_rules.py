@@ -67,7 +67,7 @@ from apps.rollbacks.planning.production_reach import (
 from apps.rollbacks.planning.release_gate import describe_new_gate_block
 from apps.rollbacks.planning.reviewed_steps import PlanComparison, PlanVersion, get_names, has_new_gate
 from apps.rollbacks.planning.situations import RunContext, add_playbook_approvers
-from apps.rollbacks.states import RollbackState
+from apps.rollbacks.states import RollbackState, StepKind
 from apps.timeline.audit_log import SYSTEM
 
 DUE_MINUTES = 5
@@ -227,7 +227,7 @@ STEP_APPROVAL_KINDS = (STEP_KIND, GATE_KIND)
 
 
 def get_approval_kind(step_kind: str) -> str:
-    return GATE_KIND if step_kind == "gate" else STEP_KIND
+    return GATE_KIND if step_kind == StepKind.GATE else STEP_KIND
 
 
 def assign_step_approvers(context: RunContext, steps: Sequence[StepSpec], production_roles: frozenset[str]) -> None:

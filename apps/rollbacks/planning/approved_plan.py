@@ -18,9 +18,9 @@ from apps.providers import registry
 from apps.providers.connections import load_config
 from apps.providers.models import Connection
 from apps.rollbacks.models import Attempt, Rollback
-from apps.rollbacks.planning.plan_types import StepKind, StepSpec, load_plan
+from apps.rollbacks.planning.plan_types import StepSpec, load_plan
 from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
-from apps.rollbacks.states import NO_EFFECT_STATES
+from apps.rollbacks.states import NO_EFFECT_STATES, StepKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
@@ -70,12 +70,12 @@ class PlannedStep:
 
     @property
     def is_provider_check(self) -> bool:
-        return self.kind == "check" and bool(self.spec.get("provider"))
+        return self.kind == StepKind.CHECK and bool(self.spec.get("provider"))
 
     @property
     def is_manual_action(self) -> bool:
         """Whether this is an unavailable action, which a person performs."""
-        return self.kind == "human" and "action" in self.spec
+        return self.kind == StepKind.MANUAL and "action" in self.spec
 
     @property
     def compares_row_counts(self) -> bool:

@@ -28,6 +28,7 @@ from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.provider_state import MAX_CONCURRENT_READS, PartReading
 from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import (
     ActionCall,
     Availability,
@@ -160,7 +161,7 @@ def is_optional(step: Step, spec: StepSpec) -> bool:
     """Return True if the run continues without the step, and no approval, cleanup or later step depends on it."""
     if step.approvals or step.disables or step.on_failure != OnFailure.CONTINUE:
         return False
-    if spec["kind"] != "action":
+    if spec["kind"] != StepKind.ACTION:
         return True
     action = PlannedStep(spec).action
     return not (spec["changes_release"] or action.keeps_copy or action.creates)

@@ -23,6 +23,7 @@ from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 from rollback_portal.text import join_names, pluralise
 
@@ -92,7 +93,7 @@ def list_flag_warnings(plan: PlanDocument) -> list[Finding]:
 
 def get_traits(step: StepSpec, target: DeploymentRef | None = None) -> StepTraits:
     return StepTraits(
-        is_manual=step["kind"] == "human" and "unavailable_reason" not in step,
+        is_manual=step["kind"] == StepKind.MANUAL and "unavailable_reason" not in step,
         role=step.get("role", ""),
         action=step.get("action", ""),
         risk=step.get("risk", "safe"),

@@ -16,6 +16,7 @@ from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.durations import format_duration
 
 UTC_TIME_RE = re.compile(r"(\d{4}-[01]\d-[0-3]\d [0-2]\d:[0-5]\d(?::[0-5]\d)?) UTC")
@@ -65,7 +66,8 @@ NON_DATA_ROLES = NOTIFICATION_ROLES | {"flags", "cache"}
 
 def _can_write_data(spec: StepSpec) -> bool:
     """Return True if the step may write to a database: directly, or through a workflow, request or manual work."""
-    if spec["kind"] == "human" and "action" not in spec:  # rely on the risk and the restore that the playbook declares
+    if spec["kind"] == StepKind.MANUAL and "action" not in spec:
+        # Rely on the risk and the restore that the playbook declares.
         return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
     if "action" not in spec or spec["risk"] == "safe" or spec["role"] in NON_DATA_ROLES:
         return False
@@ -96,7 +98,7 @@ def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, 
     }
 
 
-NO_UNDO_LABELS = {"human": "Manual step", "gate": "No changes"}
+NO_UNDO_LABELS = {StepKind.MANUAL: "Manual step", StepKind.GATE: "No changes"}
 
 
 def format_step_approvers(spec: StepSpec, role_labels: Mapping[str, str]) -> str:
@@ -112,18 +114,18 @@ def as_sentence(text: str) -> str:
 
 def get_executor_name(spec: StepSpec) -> str:
     """Return the name of the provider, or a label for a check, gate or manual step."""
-    if spec.get("provider") and spec["kind"] != "human":
+    if spec.get("provider") and spec["kind"] != StepKind.MANUAL:
         return registry.get_provider(spec["provider"]).name
-    return {"check": "Portal", "gate": "Approvers"}.get(spec["kind"], "Manual")
+    return {StepKind.CHECK: "Portal", StepKind.GATE: "Approvers"}.get(spec["kind"], "Manual")
 
 
 def describe_step(spec: StepSpec) -> str:
     """Describe exactly what a step requests, in one line."""
-    if spec["kind"] == "check":
+    if spec["kind"] == StepKind.CHECK:
         return _describe_check(spec)
-    if spec["kind"] == "human":
+    if spec["kind"] == StepKind.MANUAL:
         return instructions_to_text(spec["instructions"])
-    if spec["kind"] == "gate":
+    if spec["kind"] == StepKind.GATE:
         return "The run waits for approval"
     if spec.get("repairs_schema"):
         return str(spec["parameters"]["script"])

@@ -1,7 +1,7 @@
 """Converts unavailable steps to manual steps.
 
 A converted action keeps its role, connection, parameters, risk and losses, so that the same approval rules and freezes
-apply. Its kind is "human", so the engine sends nothing and claims no verification.
+apply. It is a manual step, so the engine sends nothing and claims no verification.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from apps.rollbacks.planning.manual_instructions import (
 )
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.provider_state import PartReading
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.aliases import match_keys
 from rollback_portal.sdk.contract import Risk
 
@@ -37,9 +38,9 @@ def convert_steps(
     """
     for spec in steps:
         unavailable_step = unavailable.get(spec["position"])
-        if spec["kind"] == "check" and unavailable_step:
+        if spec["kind"] == StepKind.CHECK and unavailable_step:
             _convert_check(spec, unavailable_step)
-        elif spec["kind"] == "action":
+        elif spec["kind"] == StepKind.ACTION:
             dependency_reason = _adapt_to_manual_steps(spec, readings)
             if reason := unavailable_step.reason if unavailable_step else dependency_reason:
                 _make_manual(spec, reason)
@@ -61,7 +62,7 @@ def add_action_instructions(steps: Sequence[StepSpec], readings: Sequence[PartRe
     """Write the instructions of the converted actions. They cover every part, even one that is available."""
     for spec in steps:
         parts = [reading for reading in readings if reading.spec is spec]
-        if spec["kind"] != "human" or not parts:
+        if spec["kind"] != StepKind.MANUAL or not parts:
             continue
         _set_instructions(spec, build_action_instructions(PlannedStep(spec), parts[0].access))
         for preview in spec["airlock"].values():
@@ -78,7 +79,7 @@ def find_manual_safeguard(steps: Sequence[StepSpec]) -> StepSpec | None:
             safeguard = spec
         elif step.mutating_connection_id and "turns_off" not in spec:
             is_major = spec["changes_release"] or spec["risk"] == Risk.DESTRUCTIVE or "losses" in spec
-            if safeguard and step.kind == "action" and (is_first_change or is_major):
+            if safeguard and step.kind == StepKind.ACTION and (is_first_change or is_major):
                 return safeguard
             is_first_change = False
     return None
@@ -95,7 +96,7 @@ def find_blocking_manual_step(steps: Sequence[StepSpec]) -> StepSpec | None:
 
 
 def _make_manual(spec: StepSpec, reason: str) -> None:
-    spec["kind"] = "human"
+    spec["kind"] = StepKind.MANUAL
     spec["unavailable_reason"] = reason
     spec["evidence"] = True
     spec.setdefault("instructions", "")  # a dry run lists the step even if planning ends early
@@ -111,7 +112,7 @@ def _adapt_to_manual_steps(spec: StepSpec, readings: Sequence[PartReading]) -> s
     earlier = [
         reading
         for reading in readings
-        if reading.spec["kind"] == "human" and reading.spec["connection"] == spec["connection"]
+        if reading.spec["kind"] == StepKind.MANUAL and reading.spec["connection"] == spec["connection"]
     ]
     parts = [reading for reading in readings if reading.spec is spec]
     reason = ""

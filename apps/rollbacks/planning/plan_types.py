@@ -8,14 +8,13 @@ They also describe plans in the OpenAPI document.
 from __future__ import annotations
 
 import json
-from typing import Literal, NotRequired, cast
+from typing import NotRequired, cast
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
 from apps.approvals.rules import ApprovalTerms
 from apps.rollbacks.models import Rollback
-
-StepKind = Literal["action", "check", "human", "gate"]
+from apps.rollbacks.states import StepKind
 
 
 class ConnectionRef(TypedDict):
@@ -132,7 +131,7 @@ class ActionFields(TypedDict, total=False):
 
 
 class ManualFields(TypedDict, total=False):
-    """The fields of a manual step, whose kind is "human"."""
+    """The fields of a manual step."""
 
     instructions: str
     evidence: bool  # completing the step requires evidence

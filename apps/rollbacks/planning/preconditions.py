@@ -24,6 +24,7 @@ from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
 from apps.rollbacks.planning.plan_types import CheckSpec, StepSpec
 from apps.rollbacks.planning.read_policy import ReadPolicy
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES
@@ -69,8 +70,8 @@ def list_preconditions(steps: Sequence[StepSpec]) -> list[StepSpec]:
     """Return the checks that precede the plan's first change, ignoring messages."""
     checks: list[StepSpec] = []
     for spec in steps:
-        is_message = spec["kind"] == "action" and spec["role"] in MESSAGE_ROLES
-        if spec["kind"] == "check":
+        is_message = spec["kind"] == StepKind.ACTION and spec["role"] in MESSAGE_ROLES
+        if spec["kind"] == StepKind.CHECK:
             checks.append(spec)
         elif not is_message and not spec.get("replaces_check"):  # the first change ends the preconditions
             return [check_step for check_step in checks if not _compares_row_counts(check_step)]

@@ -17,6 +17,7 @@ from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.next_actions import serialize_consequences
 from apps.rollbacks.planning.plan_types import PreviewSpec, StepSpec
 from apps.rollbacks.planning.time_limits import add_rollout_time
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import (
     Action,
     ActionCall,
@@ -107,7 +108,7 @@ def _excuse_missing_resource(reading: PartReading, readings: Sequence[PartReadin
         resource = earlier.call.parameters.get(earlier.provider.action(earlier.call.action).creates)
         is_absent = earlier.observation is not None and earlier.observation.state is ObservedState.OTHER
         is_used = resource is not None and resource in reading.call.parameters.values()
-        is_manual = earlier.spec["kind"] == "human"
+        is_manual = earlier.spec["kind"] == StepKind.MANUAL
         if position < reading.spec["position"] and (is_absent or is_manual) and is_used:
             summary = f"This cannot be read until step {position} has run."
             reading.observation = Observation(ObservedState.UNREADABLE, summary)
@@ -132,7 +133,7 @@ def _read_part(reading: PartReading) -> None:
             _add_destructive_preview(reading)
         # If the parameters cannot be resolved, that error is reported instead of the state.
         error_observation = _resolve_parameters(reading)
-        if reading.spec["kind"] == "human":  # nothing is sent, so it needs no baseline and has no undo
+        if reading.spec["kind"] == StepKind.MANUAL:  # nothing is sent, so it needs no baseline and has no undo
             if error_observation:
                 _store_observation(reading, action, error_observation)
             return
@@ -164,7 +165,8 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
         reading.spec.setdefault("risks", []).extend(resolved.risks)
     if next_actions := serialize_consequences(resolved.next_actions):
         reading.spec["next_actions"] = next_actions
-    if resolved.extra_timeout_seconds > 0 and reading.spec["kind"] == "action":  # the host's rollout needs more time
+    if resolved.extra_timeout_seconds > 0 and reading.spec["kind"] == StepKind.ACTION:
+        # The host's rollout needs more time.
         action = reading.provider.action(reading.call.action)
         reading.findings += add_rollout_time(
             reading.spec, action, resolved, has_explicit_timeout=reading.has_explicit_timeout

@@ -19,6 +19,7 @@ from apps.providers.models import Connection
 from apps.providers.permissions import may_query
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.provider_state import PartReading
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import ActionCall, Provider
 
 NOT_PERMITTED_MESSAGE = (
@@ -88,7 +89,7 @@ class ReadPolicy:
         """Return True if the provider may be asked about this call. Otherwise only the connection check decides."""
         if spec["name"] not in self.unreviewed_steps:
             return True
-        if provider.list_queries(call) or (spec["kind"] == "action" and provider.has_custom_read(call)):
+        if provider.list_queries(call) or (spec["kind"] == StepKind.ACTION and provider.has_custom_read(call)):
             return False
         return not self.is_dry_run or bool(may_query(self.requester, self._get_connection(spec)))
 

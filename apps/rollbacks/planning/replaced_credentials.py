@@ -16,6 +16,7 @@ from apps.providers.connections import get_withheld_reason
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.states import StepKind
 from apps.timeline.models import Event
 from rollback_portal.text import join_names
 
@@ -64,7 +65,7 @@ class CredentialReplacement:
 def find_replacement(rollback: Rollback, position: int) -> CredentialReplacement | None:
     """Return the unapproved credentials that the step would use, or None."""
     step = load_planned_steps(rollback).get(position)
-    connection_spec = step.spec.get("connection") if step and step.kind != "human" else None
+    connection_spec = step.spec.get("connection") if step and step.kind != StepKind.MANUAL else None
     if connection_spec is None:
         return None
     connection = Connection.objects.filter(pk=connection_spec["id"], organisation_id=rollback.organisation_id).first()

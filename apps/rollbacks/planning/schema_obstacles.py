@@ -18,7 +18,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, find_database_steps
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.timeline.audit_log import get_events_about
 
 MAX_RUNS = 5
@@ -116,7 +116,7 @@ def _has_target_failed(run: Rollback, environment: Environment) -> bool:
         return True
     if events.HELPED.name in kinds:
         return False
-    if events.DID_NOT_HELP.name in kinds or run.steps.filter(kind="check", state=StepState.FAILED).exists():
+    if events.DID_NOT_HELP.name in kinds or run.steps.filter(kind=StepKind.CHECK, state=StepState.FAILED).exists():
         return True
     if not is_selected or run.state in (RollbackState.QUEUED, RollbackState.RUNNING):
         return False

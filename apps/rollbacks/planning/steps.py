@@ -43,6 +43,7 @@ from apps.rollbacks.planning.plan_types import (
     TimingFields,
 )
 from apps.rollbacks.planning.provider_state import PartReading
+from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.contract import Action, ActionCall, ConnectionConfig, Provider, Risk, find_action
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
@@ -95,12 +96,12 @@ def plan_step(
     if isinstance(step, CheckStep):
         if step.check.use:  # `use` names a provider's check
             return _plan_provider_check(step, base, context)
-        return {**base, "kind": "check", "check": _plan_url_check(step, context), **_get_check_timings(step)}
+        return {**base, "kind": StepKind.CHECK, "check": _plan_url_check(step, context), **_get_check_timings(step)}
     if isinstance(step, HumanStep):
         return _plan_manual_step(step, base, context)
     if isinstance(step, GateStep):  # waits for an approval, with no timeout
         typical_seconds = step.expected_seconds or DEFAULT_MANUAL_SECONDS
-        return {**base, "kind": "gate", "usual_seconds": typical_seconds, "gives_up_seconds": 0}
+        return {**base, "kind": StepKind.GATE, "usual_seconds": typical_seconds, "gives_up_seconds": 0}
     assert isinstance(step, ActionStep)
     return _plan_action(step, base, context, readings)
 
@@ -117,7 +118,7 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
 
     spec: StepSpec = {
         **base,
-        "kind": "human",
+        "kind": StepKind.MANUAL,
         "instructions": context.render(step.instructions),
         "evidence": step.evidence,
         "usual_seconds": step.expected_seconds or DEFAULT_MANUAL_SECONDS,
@@ -182,7 +183,7 @@ def _plan_provider_check(step: CheckStep, base: BaseStepFields, context: StepCon
         check_spec["counts"] = True
     return {
         **base,
-        "kind": "check",
+        "kind": StepKind.CHECK,
         **_serialize_connection(check.role, provider, connection),
         "check": check_spec,
         **_get_check_timings(step),
@@ -283,7 +284,7 @@ def _build_action_spec(
     may_deploy_indirectly = action.changes_release and step.role in RELEASING_ROLES
     spec: StepSpec = {
         **base,
-        "kind": "action",
+        "kind": StepKind.ACTION,
         **provider_fields,
         "action": step.action,
         "parts": parts,  # the resources to change one at a time, such as feature flags

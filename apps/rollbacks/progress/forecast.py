@@ -11,7 +11,14 @@ from uuid import UUID
 
 from apps.playbooks.definition import Definition, estimate_step_seconds, get_installed_catalogue
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.states import (
+    FINAL_STATES,
+    STEP_IN_PROGRESS_STATES,
+    RollbackState,
+    StepApprovalState,
+    StepKind,
+    StepState,
+)
 
 STALLED_STATES = frozenset({RollbackState.PAUSED, RollbackState.NEEDS_OPERATOR, RollbackState.CANCELLING})
 MAX_HISTORY_RUNS = 50  # past runs used per environment
@@ -45,7 +52,9 @@ def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) 
     if not frozen:
         return ""
     # A freeze blocks only changes at a provider. A manual step has a role if it replaces one.
-    action_steps = (step for step in steps if step.kind == "action" or (step.kind == "human" and step.role))
+    action_steps = (
+        step for step in steps if step.kind == StepKind.ACTION or (step.kind == StepKind.MANUAL and step.role)
+    )
     if any(step.state in {StepState.PENDING, StepState.RUNNING} for step in action_steps):
         return "The run is blocked until the rollback freeze is lifted."
     return ""

@@ -29,6 +29,7 @@ from apps.rollbacks.states import (
     STUCK_STEP_STATES,
     AttemptState,
     StepApprovalState,
+    StepKind,
     StepState,
 )
 from apps.rollbacks.verification import hold_time, row_counts
@@ -87,14 +88,14 @@ def get_display_state(rollback: Rollback, step: Step, spec: StepSpec) -> dict[st
     """Return the step's status icon ("mark"), with a custom label where the default one would mislead."""
     if step.state == StepState.PENDING and rollback.state in FINAL_STATES:
         return {"mark": step.state, "status_label": "Not finished" if has_run(step) else "Not run"}
-    if step.kind == "human" and step.state == StepState.RUNNING and rollback.state not in FINAL_STATES:
+    if step.kind == StepKind.MANUAL and step.state == StepState.RUNNING and rollback.state not in FINAL_STATES:
         return {"mark": step.state, "status_label": "Manual step"}
     if step.state == StepState.SKIPPED and step.hold_progress:
         return {"mark": step.state, "status_label": "Ended early"}
     if is_marked_done(step):  # by an operator, so the portal has not verified it
         return {"mark": "unknown", "status_label": "Marked done"}
     # An action that waits for an operator has the state UNKNOWN. If its effect is known, show it as a failure instead.
-    awaits_operator = step.state == StepState.UNKNOWN and step.kind == "action"
+    awaits_operator = step.state == StepState.UNKNOWN and step.kind == StepKind.ACTION
     is_known_failure = awaits_operator and get_step_change(step, spec).effect != Outcome.UNKNOWN
     if is_known_failure:
         return {"mark": "failed", "status_label": "Failed" if has_run(step) else "Blocked"}
@@ -125,7 +126,11 @@ def get_support_url(step: Step) -> str:
 
 def _has_progress_lines(step: Step) -> bool:
     """Return True if the readings are the last output of a long call, which verification later replaces."""
-    return step.kind == "action" and not step.applied_at and all(line["mark"] == "running" for line in step.readings)
+    return (
+        step.kind == StepKind.ACTION
+        and not step.applied_at
+        and all(line["mark"] == "running" for line in step.readings)
+    )
 
 
 def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, object]:
@@ -134,7 +139,7 @@ def _build_outline(rollback: Rollback, step: Step, spec: StepSpec) -> dict[str, 
         "position": step.position,
         "title": step.name,
         "state": step.state,
-        "by_hand": step.kind == "human",
+        "by_hand": step.kind == StepKind.MANUAL,
     }
     if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
@@ -148,10 +153,10 @@ def _build_row(rollback: Rollback, step: Step, spec: StepSpec, log: list[dict[st
     """Return a step's context for `parts/_step_row.html`, without its approval and runner jobs."""
     in_progress = step.state in STEP_IN_PROGRESS_STATES and rollback.state not in FINAL_STATES
     is_highlighted = step.state in EXPANDED_STATES  # in progress or stuck
-    starts_unfolded = in_progress and step.kind != "human"
+    starts_unfolded = in_progress and step.kind != StepKind.MANUAL
     timer_start = step.started_at if in_progress and rollback.state in ACTIVE_STATES else None
 
-    counts = row_counts.build_table_rows(step.baseline) if step.kind == "check" else []
+    counts = row_counts.build_table_rows(step.baseline) if step.kind == StepKind.CHECK else []
     result_lines: list[dict[str, str]] = []
     if not counts:  # a row count check shows its table instead
         result_lines = list_readings(step, rollback) or list_part_results(step, spec)
@@ -232,7 +237,11 @@ def _format_summary(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     """Return the first line of a step's details: what it will do, or what happened."""
     if step.state == StepState.PENDING:
         description = format_with_versions(describe_step(spec), rollback)
-        return f"{get_executor_name(spec)} · {description}" if step.kind == "action" and description else description
+        return (
+            f"{get_executor_name(spec)} · {description}"
+            if step.kind == StepKind.ACTION and description
+            else description
+        )
     if step.state in STEP_IN_PROGRESS_STATES:
         return spec.get("expect", "")  # the result that the operator of a manual step should see
     return format_with_versions(_describe_purge(step) or step.message, rollback)
@@ -261,7 +270,9 @@ def _format_result(rollback: Rollback, step: Step, spec: StepSpec) -> str:
     if step.state == StepState.RUNNING and latest_attempt and latest_attempt.number > 1:
         return f"Attempt {latest_attempt.number}"
 
-    is_completed_action = step.kind == "action" and step.state == StepState.SUCCEEDED and not is_marked_done(step)
+    is_completed_action = (
+        step.kind == StepKind.ACTION and step.state == StepState.SUCCEEDED and not is_marked_done(step)
+    )
     if not is_completed_action:
         return ""
     change = get_step_change(step, spec)
@@ -320,7 +331,7 @@ def _build_timeout_fields(step: Step) -> dict[str, object]:
     since = step.applied_at or step.started_at
     if since is None or not step.timeout_seconds:
         return {}
-    consequence = "and then fails." if step.kind == "check" else "and then requires a decision."
+    consequence = "and then fails." if step.kind == StepKind.CHECK else "and then requires a decision."
     return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.timeout_seconds)}
 
 
@@ -349,7 +360,7 @@ def _build_long_call_fields(step: Step, spec: StepSpec) -> dict[str, object]:
 
 def _build_provider_link(rollback: Rollback, spec: StepSpec) -> dict[str, str]:
     """Return a link to the provider's page for the resource that the step changes, if it has one."""
-    if spec["kind"] != "action":
+    if spec["kind"] != StepKind.ACTION:
         return {}
     planned_step = PlannedStep(spec)
     try:

@@ -20,6 +20,7 @@ from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.progress.steps import format_with_versions
+from apps.rollbacks.states import StepKind
 from apps.timeline.models import Event
 
 MAX_ENTRIES = 14
@@ -176,7 +177,7 @@ def _iter_entries(visible_events: Iterable[Event], step_kinds: Mapping[int, str]
 def _is_passed_check(event: Event, step_kinds: Mapping[int, str]) -> bool:
     if event.kind != events.STEP_SUCCEEDED.name:
         return False
-    return step_kinds.get(events.StepDetails.parse(event.details).position or 0) == "check"
+    return step_kinds.get(events.StepDetails.parse(event.details).position or 0) == StepKind.CHECK
 
 
 def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:

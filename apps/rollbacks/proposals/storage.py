@@ -8,6 +8,7 @@ from django.db import connection
 
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.states import StepKind
 
 
 def store_plan(proposal_input: ProposalInput, draft: PlanDraft) -> Plan:
@@ -29,8 +30,8 @@ def create_steps(rollback: Rollback, draft: PlanDraft) -> None:
             name=spec["name"],
             kind=spec["kind"],
             role=spec.get("role", ""),
-            provider="" if spec["kind"] == "human" else spec.get("provider", ""),
-            action="" if spec["kind"] == "human" else spec.get("action", ""),
+            provider="" if spec["kind"] == StepKind.MANUAL else spec.get("provider", ""),
+            action="" if spec["kind"] == StepKind.MANUAL else spec.get("action", ""),
             on_failure=spec["on_failure"],
             typical_seconds=spec["usual_seconds"],
             timeout_seconds=spec["gives_up_seconds"],

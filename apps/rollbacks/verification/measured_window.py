@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.states import StepState
+from apps.rollbacks.states import StepKind, StepState
 from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 
@@ -33,7 +33,7 @@ def get_last_change_at(planned_steps: Mapping[int, PlannedStep], steps: Iterable
             continue
         if planned_steps[step.position].mutating_connection_id:  # the step changes something through a provider
             automated_times.append(step.finished_at)
-        if step.kind == "human" and not planned_steps[step.position].spec.get("replaces_check"):
+        if step.kind == StepKind.MANUAL and not planned_steps[step.position].spec.get("replaces_check"):
             manual_times.append(step.finished_at)
     return max(automated_times or manual_times, default=None)
 

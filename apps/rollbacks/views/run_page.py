@@ -61,6 +61,7 @@ from apps.rollbacks.states import (
     OPEN_ATTEMPT_STATES,
     STEP_IN_PROGRESS_STATES,
     RollbackState,
+    StepKind,
     StepState,
 )
 from apps.rollbacks.views.run_repairs import has_run_repair_step, load_repairs
@@ -370,7 +371,7 @@ def _format_status_summary(run: LoadedRun, blocker: str) -> str:
 
 def _is_progressing(step: Step) -> bool:
     """Return False if a started action has no request in flight, so that a freeze can block it. Otherwise True."""
-    is_sending = step.kind == "action" and step.state == StepState.RUNNING
+    is_sending = step.kind == StepKind.ACTION and step.state == StepState.RUNNING
     return not is_sending or any(attempt.state in OPEN_ATTEMPT_STATES for attempt in step.attempts.all())
 
 

@@ -26,7 +26,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_support_url
-from apps.rollbacks.states import STUCK_STEP_STATES
+from apps.rollbacks.states import STUCK_STEP_STATES, StepKind
 from apps.rollbacks.views.forms import StepDecisionForm
 from apps.rollbacks.views.panel import get_return_url
 from apps.rollbacks.views.run_page import build_status_context, load_run
@@ -93,7 +93,7 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
         raise
     except ApplicationError as error:
         step = _get_step(rollback, position)
-        is_planned_wait = (step.kind == "human" or step.hold_progress) and step.started_at
+        is_planned_wait = (step.kind == StepKind.MANUAL or step.hold_progress) and step.started_at
         if not is_planned_wait or step.state in STUCK_STEP_STATES:
             return _render_page(request, rollback, step, error)
         messages.error(request, error.message)

@@ -8,7 +8,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning import load_planned_steps
-from apps.rollbacks.states import AttemptState, StepState
+from apps.rollbacks.states import AttemptState, StepKind, StepState
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ def list_status_page_entries(incident: Incident) -> list[StatusPageEntry]:
     steps = Step.objects.filter(
         build_incident_filter(incident.pk, "rollback__incident"),
         role="status",
-        kind="action",
+        kind=StepKind.ACTION,
         action="create",
         state=StepState.SUCCEEDED,
     )

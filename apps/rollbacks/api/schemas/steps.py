@@ -18,7 +18,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.progress.runner_jobs import StepJobs
 from apps.rollbacks.progress.stages import build_stage_row
 from apps.rollbacks.progress.steps import get_support_url
-from apps.rollbacks.states import StageState, StepState
+from apps.rollbacks.states import StageState, StepKind, StepState
 from apps.rollbacks.verification.row_counts import serialize_counts
 from apps.web.rest_api import Formerly, ResponseSchema
 
@@ -94,7 +94,7 @@ class RollbackStep(ResponseSchema):
 
     @classmethod
     def from_model(cls, step: Step, spec: StepSpec, jobs: StepJobs | None) -> Self:
-        row_counts = serialize_counts(step.baseline) if step.kind == "check" else []
+        row_counts = serialize_counts(step.baseline) if step.kind == StepKind.CHECK else []
         return cls.from_row(
             step,
             state=StepState(step.state),

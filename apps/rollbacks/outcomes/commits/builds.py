@@ -9,7 +9,7 @@ from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment
 from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks.models import Rollback, Step, StoredBuild
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges, find_code_changes
-from apps.rollbacks.states import ComparisonStatus, StepState
+from apps.rollbacks.states import ComparisonStatus, StepKind, StepState
 
 WORKFLOW_ACTIONS = ("dispatch_workflow", "dispatch_unmarked")
 
@@ -82,5 +82,5 @@ def get_build_details(run: Rollback) -> BuildDetails | None:
         return None
     code_changes = find_code_changes(run.previous, as_deployment(run, build)) if run.previous else None
     ended = [step for step in steps if step.is_done or step.state == StepState.FAILED]
-    evidence_steps = [step for step in ended if step.kind == "human" or step.action in WORKFLOW_ACTIONS]
+    evidence_steps = [step for step in ended if step.kind == StepKind.MANUAL or step.action in WORKFLOW_ACTIONS]
     return BuildDetails(build, code_changes, evidence_steps)
