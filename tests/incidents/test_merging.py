@@ -227,6 +227,7 @@ def test_every_api_read_of_a_duplicate_redirects(duplicate, survivor, ian, api_c
 
 @pytest.mark.django_db(transaction=True)
 def test_postmortem_and_evidence_include_the_rollback_of_a_duplicate(scenario):
+    scenario.waits = True  # fast-forwarding can backdate the approval to before the declaration
     rollback = scenario.propose(ONLY_HOSTING)
     scenario.approve(rollback)
     scenario.run(rollback)
