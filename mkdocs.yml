@@ -202,8 +202,6 @@ nav:
       - Compatibility:
           - changelog.md
           - reference/deprecations.md
-          - reference/deprecated-api.md
-          - reference/deprecated-urls.md
           - reference/stored-names.md
   - Providers: []  # filled by docs/site_hooks.py
   - Contribute:
@@ -216,8 +214,6 @@ nav:
       - The engine:
           - architecture/run-lifecycle.md
           - architecture/invariants.md
-          - architecture/fault-campaign.md
-          - architecture/performance.md
       - Other parts:
           - architecture/frontend.md
           - architecture/search.md

@@ -12,7 +12,7 @@ CHECKOUT_COMMAND_RE = re.compile(r"\bbin/(portal|up|demo)\b")
 CHECKOUT_PAGES = {
     "README.md",
     "CONTRIBUTING.md",
-    "docs/architecture/fault-campaign.md",
+    "docs/reference/benchmarks.md",
     "docs/architecture/frontend.md",
     "docs/reference/commands.md",
 }

@@ -82,9 +82,9 @@ def build_deprecated_provider_names_table() -> str:
 
 
 TABLES = (
-    GeneratedTable("docs/reference/deprecated-api.md", "deprecated-api-paths", build_deprecated_api_paths_table),
-    GeneratedTable("docs/reference/deprecated-api.md", "deprecated-api-fields", build_deprecated_api_fields_table),
-    GeneratedTable("docs/reference/deprecated-urls.md", "deprecated-page-urls", build_deprecated_page_urls_table),
+    GeneratedTable("docs/reference/deprecations.md", "deprecated-api-paths", build_deprecated_api_paths_table),
+    GeneratedTable("docs/reference/deprecations.md", "deprecated-api-fields", build_deprecated_api_fields_table),
+    GeneratedTable("docs/reference/deprecations.md", "deprecated-page-urls", build_deprecated_page_urls_table),
     GeneratedTable("docs/reference/deprecations.md", "deprecated-commands", build_deprecated_commands_table),
     GeneratedTable("docs/reference/deprecations.md", "deprecated-settings", build_deprecated_settings_table),
     GeneratedTable(

@@ -1,6 +1,6 @@
 """Fault actions and their weights, with one module per kind of component.
 
-Fault IDs such as F6 are listed in docs/architecture/fault-campaign.md.
+Fault IDs such as F6 are listed in tests/faults/README.md.
 """
 
 from __future__ import annotations
