@@ -9,7 +9,7 @@ from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.core.task_isolation import FailureTracker, start_thread
 from apps.core.wakeups import Channel, Topic, listener
 from apps.rollbacks.engine import periodic
-from tests.benchmarks.helpers import wait_until
+from tests.support.waiting import wait_until
 
 TIMEOUT_SECONDS = 20
 

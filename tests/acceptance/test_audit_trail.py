@@ -15,8 +15,8 @@ from threading import Event, Thread
 from typing import Any
 
 from tests.acceptance.instance import ROOT, PortalInstance
-from tests.acceptance.waiting import wait_until
 from tests.acceptance.world import World
+from tests.support.waiting import wait_until
 
 ROLLBACK_LOG_COLUMNS = [
     "date",
@@ -145,7 +145,11 @@ def test_finished_run_is_anchored_and_verifiable_offline(
     timeline = world.people.founder.get_timeline(world.incident)
     succeeded_seq = max(event["seq"] for event in timeline if event["kind"] == "rollback.succeeded")
     anchor_file = portal.data_dir / "anchors" / "record.jsonl"
-    wait_until(lambda: any(json.loads(line)["seq"] >= succeeded_seq for line in anchor_file.read_text().splitlines()))
+    wait_until(
+        lambda: any(json.loads(line)["seq"] >= succeeded_seq for line in anchor_file.read_text().splitlines()),
+        timeout=120,
+        interval=0.05,
+    )
     export_file = tmp_path / "record.jsonl"
     _, _, public_key = portal.run_commands(
         ("audit", "verify"), ("audit", "export", "--output", str(export_file)), ("audit", "key")

@@ -15,8 +15,8 @@ import pytest
 
 from tests.acceptance.client import describe_rollback
 from tests.acceptance.consistency import assert_consistent
-from tests.acceptance.waiting import wait_until
 from tests.acceptance.world import GOOD_RELEASE, World, WorldOptions
+from tests.support.waiting import wait_until
 
 APPLIED, NOT_APPLIED, REJECTED = "reconciled_applied", "reconciled_not_applied", "rejected"
 SHARES_DELETED_EFFECT = f"deleted {' '.join(f'share:{number}' for number in range(9))}"
@@ -125,7 +125,10 @@ def test_unreachable_provider_is_retried(make_world: Callable[[WorldOptions], Wo
     world.pagerduty.stop()
     world.approve(rollback)
     unsent_attempt = wait_until(
-        lambda: _get_first_attempt(world, rollback["id"]), lambda attempt: attempt.get("state") == "not_sent"
+        lambda: _get_first_attempt(world, rollback["id"]),
+        condition=lambda attempt: attempt.get("state") == "not_sent",
+        timeout=120,
+        interval=0.05,
     )
     assert unsent_attempt["sent_at"] is None
     world.pagerduty.restart()

@@ -7,8 +7,8 @@ from typing import Any
 from tests.acceptance.client import PortalApi, describe_rollback
 from tests.acceptance.consistency import assert_consistent, to_unix_seconds
 from tests.acceptance.instance import PortalInstance
-from tests.acceptance.waiting import wait_until
 from tests.acceptance.world import GOOD_RELEASE, People, World
+from tests.support.waiting import wait_until
 
 
 def _create_freeze(world: World, by: PortalApi, stops: str = "rollbacks") -> dict[str, Any]:
@@ -38,7 +38,7 @@ def test_kill_switch_halts_running_rollback_until_lifted(world: World) -> None:
         world.approve(rollback)
         held_request.wait()
         freeze = _create_freeze(world, world.people.founder)
-    wait_until(lambda: world.flags.effects)
+    wait_until(lambda: world.flags.effects, timeout=120, interval=0.05)
     world.assert_no_progress(rollback["id"])
     # The write that was in flight completes; the second flag is not touched while frozen.
     assert world.effects() == {"flags": ["new-share-links off"]}

@@ -11,9 +11,9 @@ import signal
 from tests.acceptance.client import describe_rollback
 from tests.acceptance.consistency import assert_consistent
 from tests.acceptance.instance import PortalInstance
-from tests.acceptance.waiting import wait_until
 from tests.acceptance.world import GOOD_RELEASE, World
 from tests.simulators.fixtures import send_request
+from tests.support.waiting import wait_until
 
 
 def test_approved_rollback_runs_while_broker_is_down(portal: PortalInstance, world: World) -> None:
@@ -26,7 +26,9 @@ def test_approved_rollback_runs_while_broker_is_down(portal: PortalInstance, wor
         # /readyz reports the broker as down but still returns 200.
         readiness = wait_until(
             lambda: send_request(f"{portal.url}/readyz", timeout=4),
-            lambda response: response.json()["broker"] == "down",
+            condition=lambda response: response.json()["broker"] == "down",
+            timeout=120,
+            interval=0.05,
         )
         assert readiness.status == 200
     finally:

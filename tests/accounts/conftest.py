@@ -6,13 +6,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from django.test import Client
-from django.test.utils import override_settings
-from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
 from rollback_portal.environment import SingleSignOnConfig
-from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.accounts.sso_flow import SSO_CALLBACK_PATH
 from tests.db_snapshots import shared_rows
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, run_provider
@@ -60,22 +57,6 @@ def mallory(db: None) -> Person:
     return PersonFactory(
         organisation=other_organisation, name="Mallory", email="mallory@elsewhere.example", roles=["admin"]
     )
-
-
-def sign_in(person: Person, **client_options: Any) -> Client:
-    """Return a test client in which `person` has just signed in through the login page."""
-    browser = Client(**client_options)
-    with override_settings(ACCOUNT_RATE_LIMITS=False):  # slow; test_sign_in.py covers the rate limits
-        response = browser.post(reverse("account_login"), {"login": person.email, "password": PASSWORD})
-    assert response.status_code == 302, response.content.decode()
-    return browser
-
-
-def make_api_client(person: Person, *scopes: str) -> Client:
-    """Return a test client with an API token of `person`, by default with all scopes."""
-    token_scopes = scopes or ("read", "write", "approve", "admin")
-    token = TokenFactory(person=person, scopes=token_scopes)
-    return Client(headers=token.header)
 
 
 @pytest.fixture

@@ -17,8 +17,8 @@ from apps.accounts.permissions import may
 from apps.people.users.invitations import build_password_link
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.django_db
 

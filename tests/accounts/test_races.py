@@ -18,10 +18,10 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, RoleAssignment
 from apps.core.exceptions import ApplicationError
 from apps.people.sign_in.first_administrator import create_link
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import USER_SCHEMA, IdentityProvider
 from tests.accounts.support.set_up import FORM
+from tests.support.clients import make_api_client
 
 pytestmark = pytest.mark.django_db(transaction=True)
 NEW_PERSON_JSON = json.dumps({"email": "kim@harbour.example", "name": "Kim"})

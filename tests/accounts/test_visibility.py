@@ -39,13 +39,13 @@ from apps.rollbacks.groups import proposals as group_proposals
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.routes import OPERATIONS, PAGES, PARAMETER, fetch_all_pages, fill_path, get_object_kind
 from tests.accounts.support.visibility import create_shop_only_person, shop
 from tests.approvals.baseline import approve_configuration
 from tests.drills.factories import create_drill_schedule
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario", "shop"]
 

@@ -11,8 +11,8 @@ import pytest
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
 from tests.adapters.support.raw import RawRequest, RawServer, respond_with
-from tests.instance.watching import eventually
 from tests.portal.prometheus import run_prometheus
+from tests.support.waiting import wait_until
 
 MIN_SCRAPES = 8  # before querying; rates need at least two
 METRICS_TEMPLATE = """\
@@ -50,7 +50,7 @@ def shop() -> Iterator[RawServer]:
 def prometheus_url(shop: RawServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The URL of a Prometheus server that has scraped the service several times."""
     with run_prometheus(tmp_path_factory.mktemp("prometheus"), CONFIG_TEMPLATE.format(port=shop.port)) as server:
-        eventually(lambda: len(shop.requests) > MIN_SCRAPES, within=60, description="enough scrapes")
+        wait_until(lambda: len(shop.requests) > MIN_SCRAPES, timeout=60, description="enough scrapes")
         yield server
 
 

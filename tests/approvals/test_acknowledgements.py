@@ -16,8 +16,8 @@ from apps.core.exceptions import ForbiddenError
 from apps.incidents import lifecycle
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.html import compact_html
+from tests.support.clients import make_api_client, sign_in
 
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from apps.approvals.models import ApprovalRequest
-from tests.accounts.conftest import make_api_client
 from tests.approvals.conftest import Team
+from tests.support.clients import make_api_client
 
 
 def test_pending_request_is_listed_with_its_required_roles(team: Team) -> None:

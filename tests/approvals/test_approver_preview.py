@@ -13,12 +13,12 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK = """
 version: 1

@@ -27,13 +27,13 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.incidents.lifecycle import declare
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.approvals.support.counting import try_consume_votes
 from tests.racing import race_pool
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

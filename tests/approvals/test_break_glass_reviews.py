@@ -13,13 +13,13 @@ from apps.approvals.requests.acknowledgements import acknowledge, get_pending_fo
 from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
 from apps.notifications.models import Notification
 from apps.timeline.consumers import consume_events
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 HISTORY_URL = "/approvals/break-glass/"
 KIND = "deployment.redeploy"

@@ -16,12 +16,12 @@ from apps.approvals.models import ApprovalRequest, BaselineAuthority, Rule
 from apps.approvals.rules import evaluate_policy, may_self_approve
 from apps.people.roles.changes import create_role
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import end_waiting_period
 from tests.errors import raises_code
 from tests.rollbacks.support.step_approvals import vote
+from tests.support.clients import make_api_client
 
 OFF = BreakGlassRule()
 WIDEST_RULE = BreakGlassRule(enabled=True, covers_fix=True, covers_data_loss=True)

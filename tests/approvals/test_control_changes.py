@@ -28,12 +28,12 @@ from apps.people.roles import changes, directory_groups
 from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
+from tests.support.clients import make_api_client, sign_in
 
 TWO_APPROVER_RULE = {"name": "Two", "kinds": ["rollback.start"], "all_of": ["cto", "founder"]}
 

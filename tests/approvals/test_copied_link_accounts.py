@@ -13,12 +13,12 @@ from apps.getting_started.stages import OnboardingProgress
 from apps.people.users import erasure
 from apps.people.users.duplicate_accounts import find_duplicates, mark_distinct
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.accounts.support.invite_links import copy_path, get_emailed_path, join
 from tests.accounts.support.scim import IdentityProvider
 from tests.approvals.support.counting import insert_vote
 from tests.approvals.support.second_accounts import approve
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

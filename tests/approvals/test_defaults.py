@@ -19,12 +19,12 @@ from apps.playbooks.definition.approval_rule import build_playbook_rule
 from apps.playbooks.linter.approvals import check_approver_slots_fillable
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 from tests.approvals.support.second_accounts import approve
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.playbooks.support.shipped import load_shipped
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.django_db
 SPECIALIST = "security-specialist"

@@ -9,13 +9,13 @@ from apps.approvals.break_glass.rule import RECOMMENDED_RULE, BreakGlassRule, lo
 from apps.communications.approvals.break_glass import send_upgrade_notices
 from apps.notifications.models import Notification
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.editor_pages import OpenForm
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 

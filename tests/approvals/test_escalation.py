@@ -14,9 +14,9 @@ from apps.approvals.requests import expiry, lifecycle
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.views import request_card
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.support.clients import sign_in
 
 
 def add_substitute(person: Any, slug: str, position: int = 1) -> None:

@@ -23,10 +23,10 @@ from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client.api_client import UsageError
 from rollback_portal.client.rollbacks import approve
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import ServiceFactory
 from tests.errors import raises_code
+from tests.support.clients import make_api_client, sign_in
 
 TEXT = """
 version: 1

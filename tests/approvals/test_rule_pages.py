@@ -11,10 +11,10 @@ from django.test import Client
 from apps.approvals.models import Rule
 from apps.approvals.rule_lifecycle import create_rule
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.support.clients import make_api_client, sign_in
 
 RESTORES = {"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]}
 

@@ -26,7 +26,6 @@ from apps.rollbacks.models import Rollback
 from apps.status_pages.models import Component, Maintenance, Update
 from apps.status_pages.updates.resolution import post_resolution
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.db_triggers import constraints_disabled
@@ -42,6 +41,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally, scenario
 from tests.rollbacks.support import step_approvals
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["drill_scenario", "scenario"]
 

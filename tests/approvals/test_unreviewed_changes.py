@@ -25,11 +25,11 @@ from apps.portal.monitoring import doctor
 from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.deployments.factories import ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 WAIVER = {"name": "Staging waiver", "kinds": ["rollback.start"], "environment_kinds": ["staging"]}
 

@@ -27,11 +27,11 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Event
 from apps.web.middleware import render_error
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.html import compact_html
 from tests.racing import RacePool, race_pool
+from tests.support.clients import make_api_client, sign_in
 
 ROUNDS = 12
 

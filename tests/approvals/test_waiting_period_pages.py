@@ -9,10 +9,10 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation
 from apps.approvals.models import Rule
 from apps.providers.models import Connection
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import end_waiting_period
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

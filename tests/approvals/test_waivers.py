@@ -21,11 +21,11 @@ from apps.approvals.rules.vocabulary import REQUEST_KINDS
 from apps.deployments.models import Environment
 from apps.people.roles import changes, directory_groups
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, end_waiting_period
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
+from tests.support.clients import make_api_client, sign_in
 
 PRODUCTION_STARTS = {"kinds": ["rollback.start"], "environment_kinds": ["production"]}
 WAIVER = {**PRODUCTION_STARTS, "name": "Waiver"}

@@ -26,7 +26,6 @@ from apps.rollbacks.proposals.declaration import select_incident
 from apps.status_pages.status_page import public_page, stakeholder_home, uptime
 from apps.timeline.models import Event
 from apps.web.rest_api import tokens
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person
 from tests.assistants.support.client import LIST_TOOLS, Assistant
@@ -34,6 +33,7 @@ from tests.communications.support.public import create_probe_round
 from tests.conventions.sources import DOCS, ROOT, list_module_paths
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

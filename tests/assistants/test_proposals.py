@@ -23,7 +23,6 @@ from apps.rollbacks.proposals import declaration
 from apps.timeline.models import Event
 from apps.webhooks.payloads import build_payload
 from rollback_portal.client.rollbacks import _format_requester
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.assistants.support.client import Assistant
@@ -36,6 +35,7 @@ from tests.rollbacks.support.two_person_rule import (
     create_twin_environment,
     get_production_connection,
 )
+from tests.support.clients import make_api_client, sign_in
 
 PROPOSAL = {"incident": "INC-1", "playbook": "only-hosting"}
 # It does not change production, so a person's proposal of it starts at once, as in staging.

@@ -16,10 +16,11 @@ from apps.timeline.consumers import get_unread_logs
 from rollback_portal.instance.databases import valkey
 from rollback_portal.simulators import Simulators, run
 from tests.benchmarks.cost import QueryProfiler
-from tests.benchmarks.helpers import format_latencies, start_workers, wait_until
+from tests.benchmarks.helpers import format_latencies, start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 FLAG = "new-share-links"
 STEP = f"  - {{name: Turn the flag off, use: flags.flags_off, with: {{flags: [{FLAG}]}}}}"

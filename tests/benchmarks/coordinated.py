@@ -25,11 +25,12 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.available_playbooks import list_available
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.benchmarks.helpers import start_workers, wait_until
+from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.checks.support.probing import probe_environment
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 VERSIONS = ("v1.0.0", "v1.1.0")
 TIMEOUT_SECONDS = 180

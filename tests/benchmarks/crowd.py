@@ -24,9 +24,10 @@ from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress
 from tests.accounts.factories import PersonFactory
 from tests.benchmarks import fan_out
-from tests.benchmarks.helpers import format_latencies, percentile, wait_until
+from tests.benchmarks.helpers import format_latencies, percentile
 from tests.benchmarks.stack import BenchmarkStack
 from tests.incidents.factories import IncidentFactory
+from tests.support.waiting import wait_until
 
 PORT, NCHAN_PORT = 18473, 18474
 SETTLE_SECONDS = 1.0  # pause between updates, so that the web process is idle for each

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 
-from tests.benchmarks.helpers import wait_until
+from tests.support.waiting import wait_until
 
 MODULE = Path("/usr/lib/nginx/modules/ngx_nchan_module.so")
 PACKAGES = ("nginx-light", "libnginx-mod-nchan")

@@ -27,7 +27,7 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.benchmarks.helpers import wait_until
+from tests.support.waiting import wait_until
 
 # Row counts for one large company.
 PEOPLE, PLAYBOOKS, SERVICES, INCIDENTS, ROLLBACKS, SUBSCRIBERS = 50, 30, 30, 300, 500, 500

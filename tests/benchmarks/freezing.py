@@ -7,11 +7,12 @@ import time
 from django.db import transaction
 
 from apps.deployments.freezes.lifecycle import start_freeze
-from tests.benchmarks.helpers import start_workers, wait_until
+from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.recording_server import recording_server
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 STEP = "  - {{name: Step {n}, use: hosting.request, with: {{method: POST, path: /{n}}}}}"
 WATCHED_SECONDS = 5.0

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from statistics import median
 
 from apps.rollbacks.engine import worker
 from rollback_portal.celery import app
 from tests.benchmarks.stack import BenchmarkStack
+from tests.support.waiting import wait_until
 
 READY_TIMEOUT_SECONDS = 60.0
 
@@ -21,13 +21,7 @@ def start_workers(stack: BenchmarkStack, count: int) -> None:
     wait_until(lambda: len(app.control.ping(timeout=0.5)) >= count, READY_TIMEOUT_SECONDS)
 
 
-def wait_until(condition: Callable[[], bool], seconds: float, interval: float = 0.02) -> None:
-    """Poll until the condition is true. Raise TimeoutError after `seconds`."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"timed out after {seconds:.0f}s")
-        time.sleep(interval)  # another process changes the state, so poll
+# another process changes the state, so poll
 
 
 def percentile(samples: Sequence[float], fraction: float) -> float:

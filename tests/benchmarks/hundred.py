@@ -11,9 +11,10 @@ from django.db import connections
 from django.db.models import Max
 
 from apps.rollbacks.models import Attempt, Rollback
-from tests.benchmarks.helpers import start_workers, wait_until
+from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team
+from tests.support.waiting import wait_until
 
 VOTERS = 4
 

@@ -28,7 +28,7 @@ from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.simulators import Simulators, run
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.benchmarks.baseline import measure_unit_seconds
-from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, format_latencies, start_workers, wait_until
+from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, format_latencies, start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.detection.support.alert_state import connect
 from tests.detection.support.alerts import create_rule
@@ -36,6 +36,7 @@ from tests.detection.support.large_alert_groups import AUTHORIZATION
 from tests.faults.servers import free_port
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 OTHER_ORGANISATIONS = 4
 PAGERS_PER_ORGANISATION = 10  # that hang; the paged organisation has them too

@@ -34,11 +34,12 @@ from tests.accounts.factories import PersonFactory
 from tests.adapters.support import databases
 from tests.benchmarks import monitoring
 from tests.benchmarks.footprint import measure_cpu, read_tree_cpu_seconds
-from tests.benchmarks.helpers import start_workers, wait_until
+from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.deployments.factories import DeploymentFactory
 from tests.images.docker_registry import Registry, run_registry
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 MAX_SHARE = 0.2
 BATCH_SIZE = 20

@@ -21,12 +21,13 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance import children
 from rollback_portal.instance.environment import ListenAddress
-from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, format_latencies, start_workers, wait_until
+from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, format_latencies, start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team
 from tests.faults.runner.site import BAD_RELEASE, GOOD_RELEASE, Site
 from tests.faults.servers import free_port
 from tests.runners.processes import RunnerProcess
+from tests.support.waiting import wait_until
 
 STEP = f"  - {{name: Roll back, use: hosting.rollback, with: {{deployment: {GOOD_RELEASE}}}}}"
 WARMUP_RUNS, MEMORY_SAMPLES = 2, 10

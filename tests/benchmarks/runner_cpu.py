@@ -13,12 +13,13 @@ from apps.readiness.models import EnvironmentReadiness
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 from tests.benchmarks.footprint import read_tree_cpu_seconds
-from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS, wait_until
+from tests.benchmarks.helpers import READY_TIMEOUT_SECONDS
 from tests.benchmarks.runner import build_runner, start_portal
 from tests.benchmarks.stack import BenchmarkStack
 from tests.compose.engine import PrivateEngine, run_private_engine
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.runners.docker.host import HEALTH_CHECK, TeamProject, build_service
+from tests.support.waiting import wait_until
 
 PROJECT_NAMES = ("shop", "blog")
 WARMUP_SECONDS = 10

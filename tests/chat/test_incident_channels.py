@@ -11,10 +11,10 @@ from apps.incidents.lifecycle import change_severity
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
 from apps.timeline.models import Event
-from tests.benchmarks.helpers import wait_until
 from tests.communications.workspace import MIA, TEAM, deliver
 from tests.incidents.factories import IncidentFactory
 from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
+from tests.support.waiting import wait_until
 
 NAME = "inc-1-share-links-fail"
 

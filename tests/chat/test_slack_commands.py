@@ -27,11 +27,12 @@ from apps.timeline.models import Event
 from rollback_portal.adapters.slack.provider import Slack
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import deprovision
-from tests.adapters.support.slack_socket_mode import get_socket_state, wait_until
+from tests.adapters.support.slack_socket_mode import get_socket_state
 from tests.communications.support.external_messages import cleo, rule
 from tests.communications.workspace import MIA, TEAM, deliver, get_text_with_urls, list_button_actions
 from tests.detection.factories import create_firing_alert
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.support.waiting import wait_until
 
 __all__ = ["cleo", "rule"]
 
@@ -247,13 +248,13 @@ def test_declaring_works_over_socket_mode(slack, chat, monkeypatch):
     listener = threading.Thread(target=listeners.run_listeners, args=(stop_event,))
     listener.start()
     try:
-        wait_until(lambda: get_socket_state(slack.simulators)["open"])
+        wait_until(lambda: get_socket_state(slack.simulators)["open"], timeout=10)
         slack.type("declare", over_line=True)
-        wait_until(lambda: slack.state.get("modals"))
+        wait_until(lambda: slack.state.get("modals"), timeout=10)
         slack.act("submit", view=slack.modal["id"], values={"title": " "}, over_line=True)
-        assert list(wait_until(lambda: slack.modal["errors"])) == ["title"]
+        assert list(wait_until(lambda: slack.modal["errors"], timeout=10)) == ["title"]
         slack.act("submit", view=slack.modal["id"], values={"title": "Links fail"}, over_line=True)
-        wait_until(lambda: not slack.inputs)
+        wait_until(lambda: not slack.inputs, timeout=10)
     finally:
         stop_event.set()
         listener.join()

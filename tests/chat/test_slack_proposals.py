@@ -17,12 +17,12 @@ from apps.chat.models import ChatSubmission
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.communications.workspace import MIA, Workspace, deliver
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

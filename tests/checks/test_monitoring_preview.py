@@ -10,9 +10,8 @@ from apps.health.probes.probing import PathResult
 from apps.health.probes.redirects import RedirectChain
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.http_client import Response
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
-from tests.deployments.conftest import make_api_client
+from tests.support.clients import make_api_client, sign_in
 
 API_PATH = "/api/v1/services/portal/environments/production/monitoring-tests"
 PAGE_PATH = "/services/portal/production/monitoring-tests/"

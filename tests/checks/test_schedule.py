@@ -12,9 +12,9 @@ from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.status import get_health
 from apps.portal.monitoring import metrics
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_live_deployment
+from tests.support.clients import sign_in
 
 HOUR = timedelta(hours=1)
 

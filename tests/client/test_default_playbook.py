@@ -15,10 +15,10 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line, terminal
 from rollback_portal.client.api_client import PortalClient
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import make_api_client
 
 __all__ = ["run_cli", "scenario"]
 

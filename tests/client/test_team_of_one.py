@@ -5,11 +5,11 @@ import pytest
 from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line
 from rollback_portal.client.watching import run_lines
-from tests.accounts.conftest import make_api_client
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.support.clients import make_api_client
 
 __all__ = ["run_cli", "scenario"]
 

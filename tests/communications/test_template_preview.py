@@ -19,8 +19,8 @@ from apps.status_pages.updates.fact_check import find_placeholders
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 CONTENT = """
 version: 1
@@ -98,7 +98,7 @@ def test_every_placeholder_has_a_sample_unless_the_playbook_must_set_it(environm
 @pytest.mark.parametrize("headers", [{}, {"HX-Request": "true"}], ids=["page", "fragment"])
 def test_form_previews_input_as_text_without_saving(draft, amy, headers):
     form_data = {"operation": "preview", "audience": "public", "text": "<b>{inputs.impact}</b>"}
-    response = browser_for(amy).post("/message-templates/?playbook=back", form_data, headers=headers)
+    response = sign_in(amy, force=True).post("/message-templates/?playbook=back", form_data, headers=headers)
     assert response.content.decode().count("&lt;b&gt;[Impact]&lt;/b&gt;") == 3
     draft.refresh_from_db()
     assert draft.content == CONTENT
@@ -106,13 +106,13 @@ def test_form_previews_input_as_text_without_saving(draft, amy, headers):
 
 @pytest.mark.parametrize(("path", "expected_text"), [("", "Expect [Impact]."), ("steps/1/", "Back to v2.30.4.")])
 def test_yaml_tab_and_message_step_have_previews(draft, amy, path, expected_text):
-    html = browser_for(amy).get(f"/playbooks/back/draft/{path}").content.decode()
+    html = sign_in(amy, force=True).get(f"/playbooks/back/draft/{path}").content.decode()
     assert expected_text in html
     assert 'data-insert="{inputs.impact}"' in html
 
 
 def test_api_previews_with_the_playbook_inputs(draft, amy):
-    client = api_client_for(amy, "write")
+    client = make_api_client(amy, "write")
     body = client.post(API_URL, {"text": "{inputs.impact}", "playbook": "back"}, "application/json").json()
     assert "[Impact]" in body["renderings"][0]["text"]
     assert body["placeholders"][0]["text"] == "{inputs.impact}"
@@ -129,4 +129,4 @@ def test_api_previews_with_the_playbook_inputs(draft, amy):
     ],
 )
 def test_api_rejects_what_cannot_be_posted(amy, body):
-    assert api_client_for(amy, "write").post(API_URL, body, "application/json").status_code == 422
+    assert make_api_client(amy, "write").post(API_URL, body, "application/json").status_code == 422

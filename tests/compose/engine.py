@@ -19,7 +19,7 @@ from pathlib import Path
 from rollback_portal.instance.processes import build_parent_death_hook
 from rollback_portal.instance.terminal import LauncherError, timed_step
 from tests.compose.shell import read_tail, require_binaries
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 SLIRP_NAMESERVER = "10.0.2.3"  # forwards to the host's resolver, which may listen on the host's loopback only
 # Runs in the new namespaces. The tmpfs mounts hide the sockets and configuration of a system-wide engine.
@@ -68,7 +68,7 @@ def run_private_engine(*, with_outbound_access: bool = True) -> Iterator[Private
             # A relative cgroup parent keeps the containers within the caller's resource limits.
             command = ["unshare", "--net", "--mount", "sh", "-c", START_SCRIPT, "sh", str(directory), directory.name]
             dockerd = cleanup.enter_context(run_daemon(command, log_path))
-            eventually(lambda: socket_path.exists() or dockerd.poll() is not None, description="dockerd")
+            wait_until(lambda: socket_path.exists() or dockerd.poll() is not None, description="dockerd")
             engine = PrivateEngine(dockerd.pid, f"unix://{socket_path}")
             if dockerd.poll() is not None or not _succeeds(engine.build_command(["docker", "version"])):
                 raise LauncherError(f"dockerd did not start:\n{read_tail(log_path)}")
@@ -81,7 +81,7 @@ def run_private_engine(*, with_outbound_access: bool = True) -> Iterator[Private
 def _provide_outbound_access(pid: int, log_path: Path) -> Iterator[None]:
     with run_daemon(["slirp4netns", "--configure", "--disable-host-loopback", str(pid), "tap0"], log_path) as slirp:
         routes = Path(f"/proc/{pid}/net/route")
-        eventually(lambda: "tap0" in routes.read_text() or slirp.poll() is not None, description="slirp4netns")
+        wait_until(lambda: "tap0" in routes.read_text() or slirp.poll() is not None, description="slirp4netns")
         if slirp.poll() is not None:
             raise LauncherError(f"slirp4netns did not start:\n{read_tail(log_path)}")
         yield

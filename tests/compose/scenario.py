@@ -20,7 +20,7 @@ from tests.acceptance.playbooks import PLAYBOOKS
 from tests.acceptance.world import minutes_ago_iso
 from tests.compose.stack import SIMULATORS_HOST, Stack
 from tests.conventions.sources import read_document
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 PLAYBOOK = "only-hosting"
 APPROVER_ROLES = ("founder", "client-success-lead")  # required by the playbook
@@ -139,7 +139,7 @@ def check_tls_profile(stack: Stack, token: str, rollback_id: str) -> None:
     stack.configure(BASE_URL="https://localhost", BEHIND_PROXY=1, COMPOSE_PROFILES="tls")
     stack.start()
     read_certificate = ("exec", "-T", "caddy", "sh", "-c", f"cat {CADDY_ROOT_CERTIFICATE} || true")
-    ssl_context = ssl.create_default_context(cadata=eventually(lambda: stack.compose(*read_certificate)))
+    ssl_context = ssl.create_default_context(cadata=wait_until(lambda: stack.compose(*read_certificate)))
     transport = httpx.HTTPTransport(verify=ssl_context, retries=5)
     with httpx.Client(base_url=f"https://localhost:{stack.tls_port}", transport=transport, timeout=30) as client:
         client.get("/", follow_redirects=True).raise_for_status()

@@ -18,8 +18,8 @@ from ninja.openapi.schema import OpenAPISchema
 from apps.accounts.models import Person
 from apps.portal.api.root import api
 from apps.webhooks.payloads import TYPES_BY_KIND
-from tests.accounts.conftest import make_api_client
 from tests.openapi import omit_deprecated
+from tests.support.clients import make_api_client
 
 OPENAPI_SCHEMA = omit_deprecated(api.get_openapi_schema())
 SCHEMAS = OPENAPI_SCHEMA["components"]["schemas"]

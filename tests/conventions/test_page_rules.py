@@ -9,7 +9,7 @@ from django.test import Client
 from django.urls import URLPattern, URLResolver, get_resolver
 
 from apps.accounts.models import Person
-from tests.accounts.conftest import sign_in
+from tests.support.clients import sign_in
 
 # Authenticated by a runner's token, never by a session.
 RUNNER_VIEWS = {f"providers:runner_{name}" for name in ("enrol", "poll", "job_start", "job_output", "job_result")}

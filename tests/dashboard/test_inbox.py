@@ -16,12 +16,12 @@ from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
 from apps.rollbacks import commands
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 INBOX_URL = "/now/pending-actions/"
 

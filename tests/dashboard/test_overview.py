@@ -13,13 +13,13 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_unfit
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 
 def list_actions(person):

@@ -13,10 +13,10 @@ from apps.health.samples.readings import get_current_errors
 from apps.health.status import get_health
 from apps.releases.targets import get_eligibility
 from apps.rollbacks.engine import worker
-from tests.accounts.conftest import sign_in
 from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
 from tests.deployments.factories import EnvironmentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 MAX_APPROVAL_PAGE_QUERIES = 50
 OK, FAILED, UNMEASURED = (1, 0), (1, 1), (0, 0)  # the requests and failures of a round

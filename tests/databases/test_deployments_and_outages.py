@@ -16,10 +16,10 @@ from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
 from rollback_portal.sdk import ProviderError
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, list_breaking_names
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

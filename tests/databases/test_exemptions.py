@@ -10,9 +10,9 @@ from apps.databases.models import SchemaExemption
 from apps.deployments.services import archiving
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import DROP_NOTE, REQUIRE_CURRENCY, approve_pending_change, list_breaking_names
+from tests.support.clients import make_api_client, sign_in
 
 NOTE = {"kind": "unused_object", "object": "column:public.orders.note"}
 

@@ -22,11 +22,11 @@ from apps.rollbacks.planning import SuggestedAction, assess_target, list_recent_
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.databases.conftest import REQUIRE_CURRENCY
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.sdk.catalogue.alembic_project import AlembicProject
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

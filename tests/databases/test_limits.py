@@ -16,10 +16,10 @@ from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot
 from rollback_portal.sdk.contract import ErrorCause, ProviderError
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.runners.records import create_enrolled_runner
+from tests.support.clients import sign_in
 
 TIMEOUT_SECONDS = 30
 

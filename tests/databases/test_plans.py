@@ -5,11 +5,11 @@ from apps.databases.models import ExemptionKind
 from apps.rollbacks import proposals
 from apps.rollbacks.planning import schema_compatibility
 from apps.rollbacks.planning.plan_types import load_plan
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, approve_pending_change
 from tests.readiness.breakages import ROLLBACK_STEP, add_connection
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

@@ -23,13 +23,13 @@ from apps.rollbacks.planning import builder, repair_step
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.adapters.support import databases
 from tests.approvals.baseline import approve_configuration
 from tests.client.support.command_line import run_cli
 from tests.databases.conftest import DATABASE_NAME, DROP_NOTE, REQUIRE_CURRENCY
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["run_cli", "scenario"]
 

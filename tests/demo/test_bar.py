@@ -18,14 +18,9 @@ from apps.deployments.services.lifecycle import create_service
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.support.clients import sign_in
 
 SWITCH = "/demo/switch/"
-
-
-def sign_in(person: Person, **options: Any) -> Client:
-    client = Client(**options)
-    client.force_login(User.objects.get(pk=person.user_id))
-    return client
 
 
 def assert_no_bar(client: Client) -> None:
@@ -38,7 +33,7 @@ def assert_no_bar(client: Client) -> None:
 
 
 def test_switch_is_audited_and_replaces_the_session(demo_people: dict[str, Person]) -> None:
-    client = sign_in(demo_people["incident-commander"])
+    client = sign_in(demo_people["incident-commander"], force=True)
     for role, location in [("founder", "/rules/"), ("stakeholder", "/"), ("incident-commander", "/")]:
         old_key = client.session.session_key
         assert client.post(SWITCH, {"account": role, "next": "/rules/"})["Location"] == location
@@ -50,7 +45,7 @@ def test_switch_is_audited_and_replaces_the_session(demo_people: dict[str, Perso
 
 
 def test_switch_requires_a_signed_in_post_with_csrf_token(demo_people: dict[str, Person]) -> None:
-    client = sign_in(demo_people["stakeholder"], enforce_csrf_checks=True)
+    client = sign_in(demo_people["stakeholder"], enforce_csrf_checks=True, force=True)
     assert client.get(SWITCH, {"account": "founder"}).status_code == 405
     assert client.post(SWITCH, {"account": "founder"}).status_code == 403
     assert Client().post(SWITCH, {"account": "founder"})["Location"].startswith("/accounts/login/")
@@ -97,8 +92,8 @@ def test_real_account_is_neither_origin_nor_target(
     demo_people: dict[str, Person], demo_password: str, make_real: Callable[[Person, str], Person]
 ) -> None:
     real_person = make_real(demo_people["founder"], demo_password)
-    assert_no_bar(sign_in(real_person))
-    client = sign_in(demo_people["incident-commander"])
+    assert_no_bar(sign_in(real_person, force=True))
+    client = sign_in(demo_people["incident-commander"], force=True)
     for account in ("founder", real_person.email):
         assert client.post(SWITCH, {"account": account}).status_code == 404
     assert client.post(SWITCH, {"account": "stakeholder"}).status_code == 302
@@ -107,10 +102,10 @@ def test_real_account_is_neither_origin_nor_target(
 @pytest.mark.parametrize("urlconf", ["apps.portal.urls", "tests.demo.urls"])
 def test_no_bar_in_an_installation(demo_people: dict[str, Person], settings: Any, urlconf: str) -> None:
     settings.MODE, settings.ROOT_URLCONF = "up", urlconf
-    assert_no_bar(sign_in(demo_people["founder"]))
+    assert_no_bar(sign_in(demo_people["founder"], force=True))
 
 
 def test_no_bar_for_an_account_that_is_reactivated_after_retirement(demo_people: dict[str, Person]) -> None:
     call_command("retire-demo", stdout=StringIO())
     Person.objects.update(active=True)
-    assert_no_bar(sign_in(demo_people["founder"]))
+    assert_no_bar(sign_in(demo_people["founder"], force=True))

@@ -17,10 +17,10 @@ CONTROLS = "/demo/controls/"
 @pytest.fixture
 def commander(demo_people: dict[str, Person], simulators: Simulators, settings: Any) -> Client:
     settings.SIMULATORS_URL = f"http://127.0.0.1:{simulators.port}"
-    return sign_in(demo_people["incident-commander"])
+    return enter_demo(demo_people["incident-commander"])
 
 
-def sign_in(person: Person) -> Client:
+def enter_demo(person: Person) -> Client:
     client = Client(HTTP_HOST="localhost")
     client.post("/demo/sign-in/", {"account": person.email})
     return client
@@ -66,7 +66,7 @@ def test_controls_are_only_for_responders_of_a_running_demo(
     outsider = Client()
     outsider.force_login(PersonFactory(roles=["incident-commander"]).user)
     assert Client().post(CONTROLS, fault)["Location"].startswith("/accounts/login/")
-    assert sign_in(demo_people["stakeholder"]).post(CONTROLS, fault).status_code == 404
+    assert enter_demo(demo_people["stakeholder"]).post(CONTROLS, fault).status_code == 404
     assert outsider.post(CONTROLS, fault).status_code == 404
     settings.MODE = "up"
     assert commander.post(CONTROLS, fault).status_code == 404

@@ -3,11 +3,10 @@
 from typing import Any
 
 import pytest
-from django.test import Client
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments.models import Environment
-from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
@@ -62,17 +61,3 @@ def sam(mavericks: Organisation) -> Person:
 def mallory(db: None) -> Person:
     """Return the administrator of another organisation."""
     return PersonFactory(organisation=OrganisationFactory(slug="elsewhere"), name="Mallory", roles=["admin"])
-
-
-def make_api_client(person: Person, *scopes: str) -> Client:
-    """Return an API client authenticated as `person`, with all scopes by default."""
-    token = TokenFactory(person=person, scopes=scopes or ("read", "write", "approve", "admin"))
-    return Client(headers=token.header)
-
-
-def make_browser(person: Person) -> Client:
-    """Return a client in which `person` has just signed in through the login page."""
-    client = Client()
-    response = client.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
-    assert response.status_code == 302, response.content.decode()
-    return client

@@ -8,9 +8,9 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.deployments.models import Deployment, Environment, Freeze, Service
 from tests.accounts.factories import TokenFactory
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client
 
 RELEASE = {"service": "portal", "environment": "production", "reference": "dpl_1", "version": "v1"}
 

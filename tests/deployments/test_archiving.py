@@ -26,9 +26,9 @@ from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from apps.web.pickers.registry import get_picker
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 SCOPE = {"service": "portal", "environment": "production"}
 
@@ -70,7 +70,7 @@ def test_archived_service_refuses_new_work_and_keeps_its_history(
     assert len(admin.get("/api/v1/services?include_archived=true").json()["items"]) == 1
     for path in ("incidents", "deployments"):
         assert len(commander.get(f"/api/v1/{path}?service=portal").json()["items"]) == 1
-    assert incident.reference in make_browser(ivo).get("/incidents/?service=portal").content.decode()
+    assert incident.reference in sign_in(ivo).get("/incidents/?service=portal").content.decode()
 
 
 def test_restore_leaves_environments_that_were_archived_earlier(production: Environment, ada: Person) -> None:
@@ -132,7 +132,7 @@ def test_archiving_keeps_freezes_and_production_accounts(production: Environment
 def test_pages_confirm_archive_list_and_restore(production: Environment, ada: Person, ivo: Person) -> None:
     dependent = ServiceFactory(organisation=production.organisation, slug="billing")
     production.service.dependents.create(organisation=production.organisation, service=dependent)
-    browser, incident = make_browser(ada), declare(production)
+    browser, incident = sign_in(ada), declare(production)
 
     blocked = browser.post("/services/portal/archive/")
     assert (blocked.status_code, list(blocked.context["dependents"])) == (409, [dependent])

@@ -17,8 +17,8 @@ from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import EnvironmentFactory
+from tests.support.clients import make_api_client, sign_in
 
 ENVIRONMENTS_URL = "/api/v1/services/portal/environments"
 KNOWN_KINDS = "production, staging, preview or development"
@@ -55,7 +55,7 @@ def test_staging_can_become_production_through_api_and_page(
     # Environment "one" is changed through the API (200), and "two" through the form (302).
     for name, change in {
         "one": lambda: admin.patch(f"{ENVIRONMENTS_URL}/one", {"kind": "Production"}, "application/json"),
-        "two": lambda: make_browser(ada).post("/services/portal/two/change/", {"kind": "production"}),
+        "two": lambda: sign_in(ada).post("/services/portal/two/change/", {"kind": "production"}),
     }.items():
         environment = EnvironmentFactory(service=production.service, name=name, kind="staging")
         assert change().status_code in (200, 302)
@@ -70,7 +70,7 @@ def test_changing_kind_from_production_requires_approval(production: Environment
     assert (
         admin.patch(f"{ENVIRONMENTS_URL}/{production.name}", {"kind": "staging"}, "application/json").status_code == 200
     )
-    page = make_browser(ada).post(f"/services/portal/{production.name}/change/", {"kind": "staging"}, follow=True)
+    page = sign_in(ada).post(f"/services/portal/{production.name}/change/", {"kind": "staging"}, follow=True)
     assert "Requires one more approval from: Carl" in page.content.decode()
     production.refresh_from_db()
     assert production.is_production
@@ -87,14 +87,14 @@ def test_unknown_legacy_kind_counts_as_production(production: Environment, ada: 
     assert {
         line.environment for line in summarize_environments(get_production_environments(production.organisation))
     } == {production, old}
-    page = make_browser(ada).get("/services/portal/old/change/").content.decode()
+    page = sign_in(ada).get("/services/portal/old/change/").content.decode()
     assert '<option value="production" selected>' in page
-    assert make_browser(ada).get("/services/portal/").status_code == 200
+    assert sign_in(ada).get("/services/portal/").status_code == 200
 
 
 def test_stakeholder_sees_no_release_details(production: Environment, sam: Person) -> None:
     register_deployment(production, by=SYSTEM, reference="dpl_secret", version="v7.7.7")
-    page, api = make_browser(sam), make_api_client(sam)
+    page, api = sign_in(sam), make_api_client(sam)
     bodies = [page.get(path).content.decode() for path in ("/services/", "/services/portal/")]
     bodies += [api.get(f"/api/v1{path}").content.decode() for path in ("/services", "/services/portal")]
     # Matches both the slug "portal" and the name "Portal".

@@ -15,13 +15,13 @@ from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
 from apps.incidents.impact import add_environments
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
+from tests.support.clients import make_api_client, sign_in
 
 NEW_FREEZE = {"stops": "rollbacks", "scope": "organisation", "reason": "Provider outage"}
 

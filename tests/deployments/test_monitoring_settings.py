@@ -15,8 +15,8 @@ from apps.deployments.views import MonitoringForm
 from apps.health.samples.source_changes import get_error_threshold_at
 from apps.providers.connections import key_rotation
 from apps.timeline.models import Event
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 ENVIRONMENTS_PATH = "/api/v1/services/portal/environments"
 FORM_PATH = "/services/portal/production/change/"
@@ -220,7 +220,7 @@ def test_headers_are_removed_on_request_or_with_another_origin(patch):
 
 
 def test_form_saves_settings_and_never_shows_a_header_value(production, ada):
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     fields = {
         "public_url": SITE,
         "monitoring_paths": f"cart\r\n{SITE}/search?q=a",
@@ -251,7 +251,7 @@ def test_form_saves_settings_and_never_shows_a_header_value(production, ada):
 
 
 def test_pages_suggest_paths_and_a_schedule_for_a_database_that_scales_to_zero(production, ada, patch, simulators):
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     patch(public_url=SITE)
     assert "data-no-paths" in browser.get("/services/portal/").text
     assert "data-scales-to-zero" not in browser.get(FORM_PATH).text

@@ -13,21 +13,21 @@ from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitc
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.conftest import make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 
 @pytest.fixture
 def admin(ada: Person) -> Client:
     """A browser session for the administrator, Ada."""
-    return make_browser(ada)
+    return sign_in(ada)
 
 
 @pytest.fixture
 def commander(ivo: Person) -> Client:
     """A browser session for the incident commander, Ivo."""
-    return make_browser(ivo)
+    return sign_in(ivo)
 
 
 def get_text(response: Any) -> str:
@@ -199,7 +199,7 @@ def test_unparseable_migration_shows_field_error(production: Environment, comman
 def test_other_tenants_and_stakeholders_cannot_make_changes(
     production: Environment, mallory: Person, sam: Person
 ) -> None:
-    stranger, stakeholder = make_browser(mallory), make_browser(sam)
+    stranger, stakeholder = sign_in(mallory), sign_in(sam)
 
     assert stranger.get("/services/portal/").status_code == 404
     assert stranger.post("/services/portal/production/sync/").status_code == 404
@@ -215,8 +215,8 @@ def test_other_tenants_and_stakeholders_cannot_make_changes(
 def test_stakeholder_sees_freeze_but_not_reason(production: Environment, ivo: Person, sam: Person) -> None:
     start_freeze(ivo.organisation, by=ivo, stops="deployments", scope="organisation", reason="The token leak")
 
-    assert "The token leak" in get_text(make_browser(ivo).get("/services/portal/"))
-    page = get_text(make_browser(sam).get("/services/portal/"))
+    assert "The token leak" in get_text(sign_in(ivo).get("/services/portal/"))
+    page = get_text(sign_in(sam).get("/services/portal/"))
     assert "Deployments frozen" in page
     assert "The token leak" not in page
 
@@ -252,8 +252,8 @@ def test_freeze_page_lists_releases_blocked_by_a_rollback(production: Environmen
 
 
 def test_organisation_admin_is_not_offered_global_freeze(production: Environment, ada: Person) -> None:
-    assert "All organisations" not in get_text(make_browser(ada).get("/freezes/new/"))
-    response = make_browser(ada).post("/freezes/", {"stops": "rollbacks", "scope": "all", "reason": "x"})
+    assert "All organisations" not in get_text(sign_in(ada).get("/freezes/new/"))
+    response = sign_in(ada).post("/freezes/", {"stops": "rollbacks", "scope": "all", "reason": "x"})
 
     assert response.status_code == 422
     assert not Freeze.objects.exists()

@@ -12,10 +12,10 @@ from apps.deployments.production.account_usage import get_roles_reaching_product
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 SHOP, OTHER = "postgres://app:secret@db.example.com/shop", "postgres://app:secret@db.example.com/other"
 

@@ -13,8 +13,8 @@ from apps.status_pages.models import Component, Maintenance, Route, StatusPage
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.stage import environment
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 from tests.timeline.consuming import consuming_events
 
 __all__ = ["environment"]
@@ -32,15 +32,15 @@ def chat(environment, provider_simulators):
 
 def test_alert_rule_warns_of_a_removed_connection(environment, admin, chat):
     AlertRule.objects.create(organisation=admin.organisation, connection=chat, environment=environment, severity="P1")
-    api = api_client_for(admin)
+    api = make_api_client(admin)
     assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204
     assert api.get("/api/v1/alert-rules").json()["items"][0]["is_connection_removed"]
-    assert "Its connection was removed" in browser_for(admin).get("/alert-rules/").text
+    assert "Its connection was removed" in sign_in(admin, force=True).get("/alert-rules/").text
 
 
 def test_removal_turns_off_subscriber_emails(admin, chat):
     StatusPage.objects.create(organisation=admin.organisation, email_connection=chat)
-    api = api_client_for(admin)
+    api = make_api_client(admin)
     with consuming_events():
         assert api.delete(f"/api/v1/connections/{chat.pk}").status_code == 204
     assert api.get("/api/v1/status-page").json()["email_connection"] is None
@@ -48,7 +48,7 @@ def test_removal_turns_off_subscriber_emails(admin, chat):
 
 
 def test_removed_connection_cannot_be_used_again(environment, admin, chat):
-    api = api_client_for(admin)
+    api = make_api_client(admin)
     api.delete(f"/api/v1/connections/{chat.pk}")
     environments_path = f"services/{environment.service.slug}/environments"
     bodies_by_path = {
@@ -77,10 +77,10 @@ def test_notification_rule_warns_of_a_removed_reference(environment, admin, chat
     elif subject == "service":
         archiving.archive_service(environment.service, by=admin)
     else:
-        assert api_client_for(admin).delete(f"/api/v1/connections/{chat.pk}").status_code == 204
-    (rule,) = api_client_for(admin).get("/api/v1/notification-rules").json()["items"]
+        assert make_api_client(admin).delete(f"/api/v1/connections/{chat.pk}").status_code == 204
+    (rule,) = make_api_client(admin).get("/api/v1/notification-rules").json()["items"]
     assert subject in rule["warning"]
-    assert rule["warning"] in browser_for(admin).get(reverse("communications:routes")).text
+    assert rule["warning"] in sign_in(admin, force=True).get(reverse("communications:routes")).text
 
 
 def test_maintenance_warns_while_a_component_is_archived_or_none_is_left(environment, admin):
@@ -94,11 +94,11 @@ def test_maintenance_warns_while_a_component_is_archived_or_none_is_left(environ
     commander = PersonFactory(organisation=organisation, roles=["incident-commander"])
 
     def fetch_warning():
-        return api_client_for(commander).get(reverse("api:list_maintenance")).json()["items"][0]["warning"]
+        return make_api_client(commander).get(reverse("api:list_maintenance")).json()["items"][0]["warning"]
 
     archiving.archive_environment(environment, by=admin)
     assert fetch_warning()
-    assert fetch_warning() in browser_for(commander).get(reverse("status_pages:maintenance")).text
+    assert fetch_warning() in sign_in(commander, force=True).get(reverse("status_pages:maintenance")).text
     archiving.restore_environment(environment, by=admin)
     assert fetch_warning() == ""
     archiving.archive_service(environment.service, by=admin)

@@ -20,8 +20,8 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from apps.web.pickers.registry import get_picker
 from rollback_portal.client.lookup import resolve_environment
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.support.clients import make_api_client, sign_in
 
 FORMER = {"service": "portal", "environment": "production"}
 PLAYBOOK = """
@@ -69,11 +69,11 @@ def test_api_accepts_former_names(renamed: Environment, admin: Client, ivo: Pers
 
 
 def test_pages_redirect_only_users_who_can_see_the_service(renamed: Environment, ada: Person, mallory: Person) -> None:
-    browser = make_browser(ada)
+    browser = sign_in(ada)
 
     assert browser.get("/services/portal/?a=b").url == "/services/shop/?a=b"
     assert browser.get("/services/portal/production/change/").url == "/services/shop/eu/change/"
-    assert make_browser(mallory).get("/services/portal/").status_code == 404
+    assert sign_in(mallory).get("/services/portal/").status_code == 404
 
 
 def test_pickers_and_search_find_former_names(renamed: Environment, ada: Person, admin: Client) -> None:
@@ -114,7 +114,7 @@ def test_former_names_are_reserved_for_their_owner(renamed: Environment, admin: 
 
 def test_forms_rename_and_keep_the_input_on_a_conflict(production: Environment, ada: Person) -> None:
     ServiceFactory(organisation=production.organisation, slug="api")
-    browser, fields = make_browser(ada), {"name": "Shop", "rto_minutes": "60"}
+    browser, fields = sign_in(ada), {"name": "Shop", "rto_minutes": "60"}
 
     conflict = browser.post("/services/portal/change/", {**fields, "slug": "api"})
     assert (conflict.status_code, list(conflict.context["form"].errors)) == (422, ["slug"])

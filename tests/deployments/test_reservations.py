@@ -14,9 +14,9 @@ from apps.deployments.scheduling.windows import cancel_window, find_window, list
 from apps.deployments.services import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
+from tests.support.clients import make_api_client, sign_in
 
 HOUR = timedelta(hours=1)
 
@@ -37,7 +37,7 @@ def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, to
     with raises_code("in_use"):
         reservations.reserve(staging, by=ivo, reason="A hotfix", until=until)
     # Ivo can request it from Tom, but not twice in a row.
-    client = make_browser(ivo)
+    client = sign_in(ivo)
     assert "Send request to Tom" in client.get("/services/portal/").content.decode()
     assert client.post("/services/portal/staging/reservation-requests/", {"reason": "A hotfix"}).status_code == 302
     with raises_code("too_often"):
@@ -85,7 +85,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
         plan_window(production, by=tom, name="Another", starts_at=now, ends_at=now + 3 * HOUR)
     with pytest.raises(ForbiddenError):
         cancel_window(window, by=sam)
-    assert "0042" in make_browser(tom).get("/services/portal/production/windows/").content.decode()
+    assert "0042" in sign_in(tom).get("/services/portal/production/windows/").content.decode()
     cancel_window(window, by=tom)
     assert find_window(deployment_in_window) is None
 
@@ -93,7 +93,7 @@ def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
 @pytest.mark.parametrize("year", ["0026", "9999"])
 def test_window_more_than_a_year_away_is_rejected(production, tom, year) -> None:
     form_data = {"name": "Portal v2", "starts_at": f"{year}-12-31T09:00", "ends_at": f"{year}-12-31T17:00"}
-    page = make_browser(tom).post("/services/portal/production/windows/", form_data)
+    page = sign_in(tom).post("/services/portal/production/windows/", form_data)
     assert page.status_code == 422
     assert "within one year" in page.content.decode()
 

@@ -23,9 +23,9 @@ from apps.drills import calendar_feed
 from apps.readiness.deploy_gate import check_no_freeze
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
+from tests.support.clients import make_api_client, sign_in
 
 TICK = timedelta(microseconds=1)
 HOUR = timedelta(hours=1)
@@ -189,7 +189,7 @@ def test_started_series_cannot_be_cancelled_even_between_occurrences(ivo, since_
 @pytest.mark.parametrize(("offset", "state"), [(-HOUR, "scheduled"), (HOUR, "active"), (DAY, "ended")])
 def test_pages_and_api_agree_with_the_gate(production, ada, offset, state):
     freeze = schedule_freeze(ada, starts_in=DAY, repeat="")
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     api = make_api_client(ada)
     is_active = state == "active"
     with frozen_at(freeze.starts_at + offset):
@@ -233,7 +233,7 @@ def test_expired_lift_request_is_neither_offered_nor_reused(production, ivo, ada
     run_command("freeze", ivo)
     with frozen_at(database_now() - 2 * DAY):
         run_command("unfreeze", ivo)
-    assert make_browser(ada).get("/freezes/").context["freeze_rows"][0].approval_request is None
+    assert sign_in(ada).get("/freezes/").context["freeze_rows"][0].approval_request is None
     assert make_api_client(ada).get("/api/v1/freezes").json()["items"][0]["approval"] is None
     run_command("unfreeze", ivo, "--approver", ada.email)
     assert not list_gate_reasons(production)
@@ -285,7 +285,7 @@ def test_internal_access_to_one_service_does_not_reveal_the_freezes_of_another(m
     grant(role, SEE, SEE_INTERNAL, service=ServiceFactory(organisation=mavericks))
     member = PersonFactory(organisation=mavericks, roles=[role.slug])
     assert make_api_client(member).get("/api/v1/freezes").json()["items"] == []
-    assert make_browser(member).get("/freezes/").context["freeze_rows"] == []
+    assert sign_in(member).get("/freezes/").context["freeze_rows"] == []
     assert list(calendar_feed.iter_freeze_events(member, database_now())) == []
 
 
@@ -293,8 +293,8 @@ def test_page_offers_cancellation_during_a_vote(ivo, ada):
     freeze = schedule_freeze(ivo, starts_in=DAY)
     lifting.request_lift(freeze, by=ivo, reason="Launch")
     url = f"/freezes/{freeze.pk}/cancellation/"
-    assert url in make_browser(ivo).get("/freezes/").text
-    assert url not in make_browser(ada).get("/freezes/").text
+    assert url in sign_in(ivo).get("/freezes/").text
+    assert url not in sign_in(ada).get("/freezes/").text
 
 
 def test_cancellation_voids_a_request_opened_while_it_waited_for_the_lock(ivo, ada, monkeypatch):

@@ -10,8 +10,8 @@ from apps.deployments.services.description import DependencySpec, change_service
 from apps.people.roles import changes
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import ServiceFactory
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.mark.parametrize(("line", "expected"), [
@@ -43,7 +43,7 @@ def test_form_links_dependencies_to_internal_services(production, mavericks, ada
         "parts": "Share links",
         "dependencies": "Sign-in: accounts\nPDFKit",
     }
-    client = make_browser(ada)
+    client = sign_in(ada)
     assert client.post("/services/portal/change/", form_data)["Location"] == "/services/portal/"
     service_json = make_api_client(ada).get("/api/v1/services/portal").json()
     assert service_json["parts"] == ["Share links"]

@@ -19,11 +19,11 @@ from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import update_runner
 from apps.rollbacks.contract_checks.guards import get_read_refusal
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.runners.records import create_enrolled_runner
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.django_db
 

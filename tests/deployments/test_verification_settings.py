@@ -4,8 +4,8 @@ import pytest
 from django.urls import reverse
 
 from apps.deployments.models import QUEUED_REASON
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import make_api_client, sign_in
 
 ENVIRONMENTS_PATH = "/api/v1/services/portal/environments"
 JSON = "application/json"
@@ -29,7 +29,7 @@ def test_api_rejects_an_invalid_window(production, ada, minutes):
 
 
 def test_form_changes_the_window_and_keeps_it_if_the_field_is_missing(production, ada):
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     path = reverse("deployments:change_environment", args=["portal", "production"])
 
     assert browser.post(path, {"verification_minutes": 5}).status_code == 302

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 UNPACKED = Path(sys.prefix) / "programs" / "debian-alertmanager"
 PACKAGE = "prometheus-alertmanager"
@@ -41,7 +41,7 @@ def run_alertmanager(folder: Path) -> Iterator[str]:
             return re.search(r"address=(127\.0\.0\.1:[1-9]\d*)\s", log_path.read_text())
 
         try:
-            yield eventually(find_address, description="Alertmanager to listen")[1]
+            yield wait_until(find_address, description="Alertmanager to listen")[1]
         finally:
             server.terminate()
 

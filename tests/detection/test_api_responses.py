@@ -7,9 +7,9 @@ from django.utils import timezone
 
 from apps.detection.models import IncidentDetection, Watch
 from apps.detection.trigger import TriggerState
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
+from tests.support.clients import make_api_client
 
 JSON = "application/json"
 

@@ -26,10 +26,10 @@ from apps.providers.connections import credentials
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
+from tests.support.clients import make_api_client, sign_in
 
 SINGLE_APPROVER_PLAYBOOK = WATCHED_PLAYBOOK.replace("all_of: [founder, client-success-lead]", "any_of: [founder]")
 

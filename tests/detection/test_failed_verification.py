@@ -27,13 +27,13 @@ from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail
 from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

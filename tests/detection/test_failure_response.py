@@ -22,13 +22,12 @@ from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, add_scoped_person, fail
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

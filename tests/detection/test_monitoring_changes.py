@@ -16,11 +16,11 @@ from apps.people.access import tokens
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
+from tests.support.clients import sign_in
 
 CHANGES = [
     MonitoringChange(paths=["/nonexistent"]),

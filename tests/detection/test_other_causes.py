@@ -23,16 +23,15 @@ from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, allow_loopback, postgres, scratch_connection
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import list_preselected_targets, post_proposal
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["allow_loopback", "postgres", "scratch_connection"]
 

@@ -26,8 +26,8 @@ from tests.accounts.live_server import run_server
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.alertmanager import run_alertmanager
 from tests.detection.support.alerts import SECRET, create_rule
-from tests.instance.watching import eventually
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 README = Path(alertmanager.__file__).with_name("README.md")
 
@@ -93,20 +93,20 @@ def test_alert_lifecycle(transactional_db: None, tmp_path: Path, settings: Any) 
         path = reverse("webhook", args=["alertmanager", source.pk])
         write_alertmanager_config(tmp_path, f"http://127.0.0.1:{port}{path}")
         with run_alertmanager(tmp_path) as address, run_prometheus(tmp_path, address) as reload_url:
-            alert = eventually(Alert.objects.first, description="the first notification")
+            alert = wait_until(Alert.objects.first, description="the first notification")
             assert (alert.title, alert.outcome) == ("Checkout fails", "no_rules")
 
             create_rule(environment, source, severity="critical")
-            incident = eventually(Incident.objects.first, description="a repeat to declare the incident")
+            incident = wait_until(Incident.objects.first, description="a repeat to declare the incident")
             with pytest.raises(ApplicationError) as error:
                 lifecycle.resolve(incident, by=commander)
             assert error.value.code == "alert_firing"
 
             lifecycle.resolve(incident, by=commander, anyway=True)
-            assert eventually(Incident.objects.active().first, description="a repeat to reopen it") == incident
+            assert wait_until(Incident.objects.active().first, description="a repeat to reopen it") == incident
 
             write_alerting_rule(tmp_path, "vector(1) < 0")
             urlopen(Request(reload_url, method="POST")).close()
-            eventually(Alert.objects.in_state("resolved").exists, description="the resolution")
+            wait_until(Alert.objects.in_state("resolved").exists, description="the resolution")
     assert lifecycle.resolve(incident, by=commander).resolved_at
     assert Alert.objects.get().incident == incident

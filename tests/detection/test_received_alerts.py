@@ -17,12 +17,12 @@ from apps.detection import alert_rules
 from apps.detection.models import Alert, AlertRule
 from apps.detection.templatetags.alert_actions import find_alert_action
 from apps.providers.models import Connection
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person
 from tests.deployments.factories import EnvironmentFactory
-from tests.providers.support.connection_api import api_client_for, post
+from tests.providers.support.connection_api import post
 from tests.providers.support.generic_webhook import create_monitor, deliver
+from tests.support.clients import make_api_client, sign_in
 
 LIST_URL = "/api/v1/received-alerts"
 
@@ -58,7 +58,7 @@ def test_list_shows_the_matching_rule_or_the_reason(team: Team) -> None:
     team.send("minor", severity="warning")
     incident = team.send("major", severity="critical").incident
 
-    major, minor, early = api_client_for(team.admin).get(LIST_URL).json()["items"]
+    major, minor, early = make_api_client(team.admin).get(LIST_URL).json()["items"]
     assert (major["outcome"], major["rule"], major["incident"]) == ("incident", str(rule.pk), str(incident.pk))
     assert minor["mismatches"] == [{"name": "severity", "expected": "critical", "actual": "warning"}]
     assert (minor["outcome"], early["outcome"]) == ("label_mismatch", "no_rules")
@@ -89,7 +89,7 @@ def test_page_and_api_apply_the_same_filters(team: Team) -> None:
     team.send("cpu", "resolved")
     other_monitor = create_monitor(organisation=team.admin.organisation)
     deliver(other_monitor, {"id": "memory"})
-    browser, api = sign_in(team.admin), api_client_for(team.admin)
+    browser, api = sign_in(team.admin), make_api_client(team.admin)
     for query, keys in {
         "state=resolved": ["cpu"],
         "outcome=no_rules": ["memory", "disk"],
@@ -123,7 +123,7 @@ def test_detail_has_history_and_other_firings(team: Team) -> None:
     team.send("disk")
     first_firing = team.send("disk", "resolved")
     second_firing = team.send("disk", items="<b>1</b>")  # this label name must not shadow dict.items
-    detail = api_client_for(team.admin).get(f"{LIST_URL}/{first_firing.pk}").json()
+    detail = make_api_client(team.admin).get(f"{LIST_URL}/{first_firing.pk}").json()
     assert [entry["kind"] for entry in detail["history"]] == ["received", "resolved"]
     assert [firing["id"] for firing in detail["other_firings"]] == [str(second_firing.pk)]
     page = sign_in(team.admin).get(reverse("detection:alert", args=[second_firing.pk])).text
@@ -140,7 +140,7 @@ def test_saved_rules_are_tested_against_a_past_alert(team: Team) -> None:
         "outranked": team.add_rule({"severity": "critical"}),
         "applies": team.add_rule({"severity": "CRITICAL", "team": "web"}),
     }
-    api = api_client_for(team.admin)
+    api = make_api_client(team.admin)
     tests = api.get(f"{LIST_URL}/{alert.pk}/rule-tests").json()["items"]
     assert [(test["result"], test["rule"]) for test in tests] == [
         (result, str(rule.pk)) for result, rule in reversed(rules.items())
@@ -180,7 +180,7 @@ def test_user_of_one_service_sees_only_its_alerts_and_rules(team: Team, global_p
     shop_alert = team.send("shop", service="shop")
     hidden_alerts = [team.send("billing", service="billing"), team.send("unmatched", service="search")]
     person = create_shop_only_person(team.admin, shop, global_permissions)
-    browser, api = sign_in(person), api_client_for(person)
+    browser, api = sign_in(person), make_api_client(person)
 
     assert [alert["key"] for alert in api.get(LIST_URL).json()["items"]] == ["shop"]
     assert [test["rule"] for test in api.get(f"{LIST_URL}/{shop_alert.pk}/rule-tests").json()["items"]] == [

@@ -16,8 +16,8 @@ from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import make_api_client, sign_in
 
 FLAGS_ONLY = """
 version: 1
@@ -40,14 +40,14 @@ def revoke_roles(person, *, by):
 
 
 def fetch_monitor(scenario):
-    return api_client_for(scenario.cleo).get("/api/v1/monitors").json()["items"][0]
+    return make_api_client(scenario.cleo).get("/api/v1/monitors").json()["items"][0]
 
 
 def assert_suspended(scenario):
     monitor = fetch_monitor(scenario)
     assert monitor["pre_approval"]["state"] == "armed"  # released clients know no other state for it
     assert monitor["pre_approval"]["is_suspended"]
-    page = browser_for(scenario.cleo).get(reverse("detection:automatic_rollbacks")).text
+    page = sign_in(scenario.cleo, force=True).get(reverse("detection:automatic_rollbacks")).text
     assert monitor["warning"] in page
     assert "The pre-approval is suspended." in page
 
@@ -68,7 +68,7 @@ def test_last_playbook_stays_usable_with_warnings(scenario):
     assert any(offer.name.endswith("(deleted in Git)") for offer in list_offers(scenario.incident))
     results = evaluation.evaluate(Environment.objects.get(pk=scenario.environment.pk))
     assert any(result.cause.startswith("playbook_deleted:") for result in results)
-    form = browser_for(scenario.rae).get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})
+    form = sign_in(scenario.rae, force=True).get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})
     assert "Its file was deleted in Git." in form.text
 
 
@@ -80,7 +80,7 @@ def test_deleted_playbook_needs_approval(calm_scenario, watch):
     poll_watch_now(watch)
     rollback = Rollback.objects.get()
     assert rollback.state == "awaiting_approval"
-    page = browser_for(calm_scenario.cleo).get(reverse("rollbacks:detail", args=[rollback.pk]))
+    page = sign_in(calm_scenario.cleo, force=True).get(reverse("rollbacks:detail", args=[rollback.pk]))
     assert "This playbook was deleted in Git." in page.text
 
 

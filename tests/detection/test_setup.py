@@ -15,7 +15,6 @@ from apps.playbooks.lifecycle.publication import Justifications, JustificationsM
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.client.support.command_line import run_cli
@@ -24,6 +23,7 @@ from tests.detection.conftest import REPORTS_TRIGGER
 from tests.detection.support.failed_verification import add_person
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["run_cli"]
 

@@ -3,8 +3,8 @@
 import pytest
 from django.urls import reverse
 
-from tests.accounts.conftest import sign_in
 from tests.editor_pages import OpenForm
+from tests.support.clients import sign_in
 
 
 @pytest.mark.django_db(transaction=True)

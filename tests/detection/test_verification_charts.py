@@ -9,9 +9,10 @@ from django.test.utils import CaptureQueriesContext
 from apps.deployments.models import Deployment
 from apps.health.models import ReleaseObservation, VerificationSample
 from apps.releases.verification.charts import load_charts
-from tests.deployments.conftest import ada, make_browser, mavericks
+from tests.deployments.conftest import ada, mavericks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.html import compact_html
+from tests.support.clients import sign_in
 
 __all__ = ["ada", "mavericks"]
 
@@ -60,7 +61,7 @@ def test_page_shows_every_verdict_with_its_reason_and_chart(environment, ada):
     observe(DeploymentFactory(environment=environment, version="v3", hours_ago=2), "inconclusive", minutes=[])
     observe(DeploymentFactory(environment=environment, version="v4"), "pending", minutes=[1], latency_ms=1250)
 
-    html = compact_html(make_browser(ada).get("/services/shop/"))
+    html = compact_html(sign_in(ada).get("/services/shop/"))
 
     for reason in ("v1 is verified.", "v2 is failed.", "v3 is inconclusive.", "v4 is pending."):
         assert reason in html
@@ -73,14 +74,14 @@ def test_page_shows_every_verdict_with_its_reason_and_chart(environment, ada):
 def test_live_updates_include_the_verdict_of_the_live_release(environment, ada):
     observe(DeploymentFactory(environment=environment, version="v1"), "failed", failures=4)
 
-    html = compact_html(make_browser(ada).get("/services/shop/now/"))
+    html = compact_html(sign_in(ada).get("/services/shop/now/"))
 
     assert "v1 is failed." in html
     assert "40% after it" in html
 
 
 def test_chart_queries_do_not_grow_with_the_history(environment, ada):
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     query_counts = []
     for hours_ago in (3, 2, 1):
         observe(DeploymentFactory(environment=environment, hours_ago=hours_ago), "verified")

@@ -19,11 +19,10 @@ from apps.releases.tracking.merging import merge_deployments
 from apps.releases.tracking.reverification import verify_again
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

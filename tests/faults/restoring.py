@@ -19,6 +19,7 @@ from tests.faults.clients import Clients
 from tests.faults.collecting import read_journal
 from tests.faults.evidence_files import read_anchors
 from tests.faults.rig import ROLLBACK_REASON, VERSIONS, WORKERS, Rig, Slot
+from tests.support.waiting import wait_until
 
 TIMEOUT_SECONDS = 60.0
 WATCHED_SECONDS = 6.0  # more than enough for a worker to take up a run that is due
@@ -57,15 +58,15 @@ def run_restore(rig: Rig, clients: Clients) -> RestoreResult:
     backup = rig.databases.create_backup()
     for name in WORKERS:
         rig.start(name)
-    final_state = _wait_for(lambda: _get_final_state(rig, rollback))
-    _wait_for(lambda: _is_anchored(rig, rollback))
+    final_state = _wait_for_query(lambda: _get_final_state(rig, rollback))
+    _wait_for_query(lambda: _is_anchored(rig, rollback))
     _kill_workers(rig)
     sent, last_request_id = _count_requests_after(rig, last_id_before_run), _get_last_request_id(rig)
     rig.databases.restore_backup(backup)
     for name in WORKERS:
         rig.start(name)
     with suppress(TimeoutError):  # reported as a problem
-        _wait_for(lambda: not _count_unfrozen(rig))
+        _wait_for_query(lambda: not _count_unfrozen(rig))
     until = time.monotonic() + WATCHED_SECONDS
     while time.monotonic() < until:
         time.sleep(0.2)  # wait to confirm that nothing is sent
@@ -128,14 +129,13 @@ def _count_requests_after(rig: Rig, after: int) -> int:
     return sum(1 for entry in journal if entry["id"] > after and entry["attempt_id"] in attempts)
 
 
-def _wait_for(condition: Callable[[], Any]) -> Any:
-    """Poll until `condition` returns a truthy value and return it; raise TimeoutError otherwise."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while time.monotonic() < deadline:
+def _wait_for_query(query: Callable[[], Any]) -> Any:
+    """Return the first truthy result of `query`, retrying while Postgres restarts. Raises TimeoutError."""
+
+    def poll() -> Any:
         try:
-            if outcome := condition():
-                return outcome
+            return query()
         except psycopg.Error:
-            pass  # Postgres is restarting
-        time.sleep(0.2)  # poll: depends on other processes
-    raise TimeoutError("The run before the restore did not finish or was not anchored.")
+            return None
+
+    return wait_until(poll, TIMEOUT_SECONDS, 0.2, description="the run before the restore to finish and be anchored")

@@ -9,9 +9,9 @@ from apps.providers.models import Connection
 from apps.providers.registry import get_provider, list_providers
 from rollback_portal.sdk.shared.hosting import HostingProvider
 from rollback_portal.simulators.shared.hosts import BAD_VERSION
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.django_db
 

@@ -20,7 +20,7 @@ from tests.getting_started.support.browser_steps import PASSWORD, connect_produc
 from tests.rollbacks.time_travel import fast_forward
 from tests.stories.actions import wait_for_state
 from tests.stories.cast import DESKTOP, PHONE, DemoUsers, find_visible, fits_viewport_width
-from tests.stories.demo import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.story
 GOOD, BAD, FIX = "v2.30.4", "v2.31.0", "v2.31.1"
@@ -147,7 +147,7 @@ def finish_run(page, simulators, version):
         run.refresh_from_db()
         return run.state not in ("queued", "running")
 
-    eventually(advance, description=f"the run to {version}")
+    wait_until(advance, description=f"the run to {version}", timeout=30, interval=0.1)
     assert run.state == "succeeded", list(run.steps.values_list("state", "message"))
     assert httpx.get(f"{run.environment.public_url}/api/health").json()["version"] == version
     poll_host_now(Environment.objects.get())

@@ -12,9 +12,9 @@ from apps.playbooks.shipped import publish_applicable
 from apps.releases.targets.image_checks import check_due_images
 from apps.releases.targets.probe import probe_targets
 from apps.releases.tracking import host
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.release_model.hosts.kubernetes import ApiHandler, FakeCluster
+from tests.support.clients import sign_in
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 READINESS_PATH = "/services/shop/environments/production/readiness"

@@ -21,7 +21,6 @@ from rollback_portal.adapters.kubernetes.workloads.resources import HELM, Worklo
 from rollback_portal.sdk import ConnectionConfig, ContainerImage, HostedDeployment
 from rollback_portal.sdk.image_names import parse_image
 from rollback_portal.simulators.shared.hosts import GOOD_VERSION
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.hosts.catalogue import HOSTS
 from tests.adapters.hosts.driver import HostDriver
@@ -29,6 +28,7 @@ from tests.adapters.hosts.environments import create_hosted_environment
 from tests.adapters.support.kubernetes_groups import build_member
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 
 def build_driver(simulators, slug):

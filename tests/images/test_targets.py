@@ -22,13 +22,13 @@ from rollback_portal.sdk.capabilities.images import RateLimitedError
 from rollback_portal.sdk.image_names import parse_image
 from rollback_portal.sdk.shared.oci.client import AnonymousClient
 from rollback_portal.sdk.shared.oci.session import DOCKER_HUB_URL
-from tests.accounts.conftest import sign_in
 from tests.adapters.support.raw import respond_with
 from tests.deployments.factories import EnvironmentFactory
 from tests.images.docker_registry import OCI_MANIFEST, PASSWORD, USERNAME
 from tests.images.shop import READINESS_PATH
 from tests.images.support.targets import release, shop
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 from tests.timeline.consuming import consuming_events
 
 __all__ = ["release", "shop"]

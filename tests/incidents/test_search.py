@@ -19,12 +19,12 @@ from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from apps.web.search import candidates
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop
 from tests.db_triggers import constraints_disabled
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario", "shop"]
 

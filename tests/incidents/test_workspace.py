@@ -20,9 +20,9 @@ from apps.notifications.events import NOTICE_DELIVERED, NOTICE_FAILED
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EVENT_KINDS
-from tests.accounts.conftest import sign_in
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario, stuck_rollback
+from tests.support.clients import sign_in
 
 __all__ = ["scenario", "stuck_rollback"]
 

@@ -23,9 +23,10 @@ from rollback_portal.instance.databases.servers import DatabaseServers
 from tests.free_ports import find_free_port
 from tests.instance.composed import Compose
 from tests.instance.conftest import data_directory
-from tests.instance.watching import SupervisorProcess, eventually
+from tests.instance.watching import SupervisorProcess
 from tests.portal.prometheus import run_prometheus, wait_for_alerts
 from tests.simulators.fixtures import send_request
+from tests.support.waiting import wait_until
 
 FORBIDDEN_STATEMENTS = {
     "update an event": "UPDATE timeline_event SET text = 'nothing happened'",
@@ -105,8 +106,8 @@ def prepare_env(compose: Compose) -> dict[str, str]:
 def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Compose) -> None:
     running = {name: compose.start(name) for name in ("web", "worker")}
     try:
-        eventually(lambda: compose.is_healthy("web"), within=120, description="a healthy web process")
-        eventually(lambda: compose.is_healthy("worker"), description="a healthy worker")
+        wait_until(lambda: compose.is_healthy("web"), timeout=120, description="a healthy web process")
+        wait_until(lambda: compose.is_healthy("worker"), description="a healthy worker")
         with run_prometheus(compose.folder, build_prometheus_config(compose)) as prometheus_url:
             wait_for_alerts(prometheus_url)
             # Killing the worker fires the alert, and restarting it clears the alert.
@@ -117,12 +118,12 @@ def test_services_start_and_stop_cleanly_and_dead_worker_fires_alert(compose: Co
             assert not compose.is_healthy("worker")
             running["worker"] = compose.start("worker")
             wait_for_alerts(prometheus_url)
-            eventually(lambda: compose.is_healthy("worker"), description="a healthy worker")
-        eventually(lambda: has_sigterm_handler(running["worker"]), description="Celery's SIGTERM handler")
+            wait_until(lambda: compose.is_healthy("worker"), description="a healthy worker")
+        wait_until(lambda: has_sigterm_handler(running["worker"]), description="Celery's SIGTERM handler")
         # After SIGTERM, the web process fails its readiness check but keeps serving.
         running["web"].send_signal(signal.SIGTERM)
         # get_readiness() returns (HTTP status, whether the process is shutting down).
-        eventually(lambda: get_readiness(compose) == (503, True), description="503 from /readyz during shutdown")
+        wait_until(lambda: get_readiness(compose) == (503, True), description="503 from /readyz during shutdown")
         assert send_request(f"http://localhost:{compose.port}/accounts/login/").status == 200, (
             "requests must still be served while draining"
         )

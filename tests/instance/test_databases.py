@@ -16,7 +16,8 @@ import redis
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, servers
 from tests.instance.conftest import data_directory
-from tests.instance.watching import SupervisorProcess, eventually, has_exited, wait_for_pid
+from tests.instance.watching import SupervisorProcess, has_exited, wait_for_pid
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -88,7 +89,7 @@ def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         for pid in pids:
-            eventually(lambda pid=pid: has_exited(pid))
+            wait_until(lambda pid=pid: has_exited(pid))
     old_sockets = (first_run.data_dir.run / "sockets").read_text().splitlines()[0]
     with SupervisorProcess("databases", data_dir, clean_env) as second_run:
         assert run_sql(second_run.startup_info["DATABASE_OWNER_URL"], "select note from notes") == "kept"
@@ -100,7 +101,7 @@ def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[
 def test_killed_postgres_is_restarted(supervisor: SupervisorProcess) -> None:
     old_pid = wait_for_pid(supervisor.data_dir, "postgres")
     os.kill(old_pid, signal.SIGKILL)
-    eventually(lambda: wait_for_pid(supervisor.data_dir, "postgres") != old_pid)
+    wait_until(lambda: wait_for_pid(supervisor.data_dir, "postgres") != old_pid)
 
     def accepts_queries() -> bool:
         try:
@@ -108,7 +109,7 @@ def test_killed_postgres_is_restarted(supervisor: SupervisorProcess) -> None:
         except psycopg.OperationalError:
             return False
 
-    eventually(accepts_queries, description="Postgres to accept queries")
+    wait_until(accepts_queries, description="Postgres to accept queries")
 
 
 def test_stale_lock_file_with_reused_pid_is_removed(tmp_path: Path) -> None:

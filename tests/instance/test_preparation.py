@@ -13,9 +13,9 @@ from django.db.migrations.recorder import MigrationRecorder
 from apps.portal.database.pooler_check import open_raw_connection
 from apps.portal.management.commands.prepare import hold_prepare_lock, require_upgradable_schema
 from rollback_portal.instance import preparation
-from tests.instance.watching import eventually
 from tests.simulators.fixtures import send_request
 from tests.stories.demo import Instance, running_instance
+from tests.support.waiting import wait_until
 
 WAITING_LOCKS_SQL = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted
                 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"""
@@ -36,7 +36,7 @@ def test_concurrent_preparations_are_serialized_by_advisory_lock() -> None:
     with ThreadPoolExecutor(1) as executor, closing(open_raw_connection("default")) as observer:
         with hold_prepare_lock("default"):
             future = executor.submit(_acquire_preparation_lock)
-            eventually(
+            wait_until(
                 lambda: observer.execute(WAITING_LOCKS_SQL).fetchone() == (1,),
                 description="the second process to block on the lock",
             )
@@ -97,7 +97,7 @@ def test_database_from_intermediate_version_is_rejected(db: None) -> None:
 
 def read_setup_url(portal: Instance) -> str:
     """Wait for the launcher's ready message and return the setup link in it."""
-    eventually(lambda: "Ctrl-C" in portal.output_path.read_text(), description="the ready message")
+    wait_until(lambda: "Ctrl-C" in portal.output_path.read_text(), description="the ready message")
     (url,) = re.findall(r"http://\S+/set-up/\S+", portal.output_path.read_text())
     return str(url)
 

@@ -15,7 +15,8 @@ import redis
 from rollback_portal.instance import processes
 from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.databases import servers
-from tests.instance.watching import SupervisorProcess, eventually, wait_for_pid
+from tests.instance.watching import SupervisorProcess, wait_for_pid
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -122,4 +123,4 @@ def test_postgres_restarts_after_socket_directory_is_deleted(data_dir: Path, cle
             except psycopg.OperationalError:
                 return False
 
-        eventually(is_reachable, within=30, description="Postgres to accept queries")
+        wait_until(is_reachable, timeout=30, description="Postgres to accept queries")

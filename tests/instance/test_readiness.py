@@ -12,7 +12,7 @@ from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.instance.keys import SECRET_GENERATORS
 from tests.free_ports import find_free_port
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 
 def test_probes_and_scrapes_work_with_custom_hosts(data_paths: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -26,7 +26,7 @@ def test_probes_and_scrapes_work_with_custom_hosts(data_paths: DataDir, monkeypa
     )
     with subprocess.Popen(web.command, env=web.env, cwd=ROOT) as process:
         try:
-            eventually(
+            wait_until(
                 lambda: "database: up" in readiness.describe_status(listen_address),
                 description="the readiness response",
             )

@@ -14,7 +14,8 @@ from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.logs import MAX_LOG_BYTES
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import LauncherError, translate_resource_errors
-from tests.instance.watching import SupervisorProcess, eventually, has_exited, wait_for_pid
+from tests.instance.watching import SupervisorProcess, has_exited, wait_for_pid
+from tests.support.waiting import wait_until
 
 CHILD_NAMES = ("postgres", "valkey", "simulators", "web", "worker")
 GATED_SCRIPT = """
@@ -36,7 +37,7 @@ def test_children_stop_in_order_and_none_remain(data_dir: Path, clean_env: dict[
     """The "small" scenario runs stubs that append their name to the file "ended" when signalled."""
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
-            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+            wait_until(lambda name=name: has_started(supervisor.data_dir, name))
         pids = [wait_for_pid(supervisor.data_dir, name) for name in CHILD_NAMES]
         supervisor.stop(signal.SIGINT)
     stop_order = (data_dir / "ended").read_text().split()
@@ -50,7 +51,7 @@ def test_children_ignoring_sigterm_are_killed(data_dir: Path, clean_env: dict[st
     """The "deaf" scenario runs stubs that ignore SIGTERM."""
     with SupervisorProcess("deaf", data_dir, clean_env) as supervisor:
         for name in ("web", "worker", "simulators"):
-            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+            wait_until(lambda name=name: has_started(supervisor.data_dir, name))
         pids = [wait_for_pid(supervisor.data_dir, name) for name in ("web", "worker", "simulators")]
         supervisor.stop()
         assert all(has_exited(pid) for pid in pids)
@@ -60,7 +61,7 @@ def test_dead_child_is_restarted(data_dir: Path, clean_env: dict[str, str]) -> N
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         old_pid = wait_for_pid(supervisor.data_dir, "web")
         os.kill(old_pid, signal.SIGKILL)
-        eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
+        wait_until(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
         assert not has_exited(wait_for_pid(supervisor.data_dir, "web"))
         assert "web was killed by SIGKILL. Restarting." in supervisor.stderr_path.read_text()
 
@@ -73,9 +74,9 @@ def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict
         # Every write to /dev/full fails with ENOSPC.
         log.symlink_to("/dev/full")
         os.kill(old_pid, signal.SIGKILL)
-        eventually(lambda: "Could not start web (No space left on device)" in supervisor.stderr_path.read_text())
+        wait_until(lambda: "Could not start web (No space left on device)" in supervisor.stderr_path.read_text())
         log.unlink()
-        eventually(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
+        wait_until(lambda: wait_for_pid(supervisor.data_dir, "web") != old_pid)
 
 
 def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> None:
@@ -97,11 +98,11 @@ def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> Non
 def test_children_do_not_outlive_a_killed_supervisor(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         for name in CHILD_NAMES:
-            eventually(lambda name=name: has_started(supervisor.data_dir, name))
+            wait_until(lambda name=name: has_started(supervisor.data_dir, name))
         pids = [wait_for_pid(supervisor.data_dir, name) for name in CHILD_NAMES]
         supervisor.kill()
         for pid in pids:
-            eventually(lambda pid=pid: has_exited(pid), description=f"process {pid} to exit")
+            wait_until(lambda pid=pid: has_exited(pid), description=f"process {pid} to exit")
 
 
 def test_next_start_kills_orphans(data_dir: Path, clean_env: dict[str, str]) -> None:
@@ -179,13 +180,13 @@ def test_large_log_is_rotated_at_start(data_paths: DataDir) -> None:
 def test_large_log_is_rotated_while_process_runs(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("small", data_dir, clean_env) as supervisor:
         web_log = supervisor.data_dir.log / "web.log"
-        eventually(lambda: has_started(supervisor.data_dir, "web"))
+        wait_until(lambda: has_started(supervisor.data_dir, "web"))
         old_pid = wait_for_pid(supervisor.data_dir, "web")
         with web_log.open("ab") as log:
             log.write(b"x" * (MAX_LOG_BYTES + 1))
             log.flush()
             os.kill(wait_for_pid(supervisor.data_dir, "worker"), signal.SIGKILL)  # wakes the supervisor
-            eventually(lambda: web_log.stat().st_size == 0)
+            wait_until(lambda: web_log.stat().st_size == 0)
             # The log was truncated in place, so an open file handle keeps working without a restart.
             log.write(b"more\n")
         assert web_log.read_text() == "more\n"
@@ -202,10 +203,10 @@ def test_held_child_continues_only_when_released(data_paths: DataDir, clean_env:
     marker = data_paths.root / "passed"
     with Supervisor(data_paths) as supervisor:
         supervisor.start(build_gated_child(marker, clean_env), held=True)
-        eventually(lambda: has_started(data_paths, "web"))
+        wait_until(lambda: has_started(data_paths, "web"))
         assert not marker.exists()
         supervisor.release_held()
-        eventually(marker.exists)
+        wait_until(marker.exists)
 
 
 def test_held_child_is_stopped_without_passing_its_gate(data_paths: DataDir, clean_env: dict[str, str]) -> None:
@@ -213,7 +214,7 @@ def test_held_child_is_stopped_without_passing_its_gate(data_paths: DataDir, cle
     with Supervisor(data_paths) as supervisor:
         supervisor.start(build_gated_child(marker, clean_env), held=True)
         pid = wait_for_pid(data_paths, "web")
-        eventually(lambda: has_started(data_paths, "web"))
+        wait_until(lambda: has_started(data_paths, "web"))
     assert has_exited(pid)
     assert not marker.exists()
 
@@ -228,7 +229,7 @@ def test_held_child_exits_if_the_launcher_dies(tmp_path: Path, clean_env: dict[s
 def test_exit_of_held_child_is_reported_after_the_release(data_paths: DataDir) -> None:
     with Supervisor(data_paths) as supervisor:
         supervisor.start(ChildSpec("web", ("/bin/sh", "-c", "exit 3"), {}), held=True)
-        eventually(lambda: has_exited(wait_for_pid(data_paths, "web")))
+        wait_until(lambda: has_exited(wait_for_pid(data_paths, "web")))
         supervisor.release_held()
         with pytest.raises(LauncherError, match="web exited with code 3"):
             supervisor.wait_for("the portal", lambda: False, timeout=60, required_children=("web",))

@@ -5,32 +5,20 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from rollback_portal.instance import processes
 from rollback_portal.instance.data_dir import DataDir
+from tests.support.waiting import wait_until
 
 DRIVER = Path(__file__).with_name("driver.py")
-
-
-def eventually(condition: Callable[[], Any], *, within: float = 60.0, description: str = "the condition") -> Any:
-    """Poll `condition()` and return its first truthy result; fail after `within` seconds."""
-    deadline = time.monotonic() + within
-    while time.monotonic() < deadline:
-        if result := condition():
-            return result
-        time.sleep(0.02)  # other processes can only be polled
-    raise AssertionError(f"timed out after {within}s waiting for {description}")
 
 
 def wait_for_pid(data_paths: DataDir, name: str) -> int:
     """Wait for the child's PID file and return the PID."""
     pid_file = data_paths.run / f"{name}.pid"
     return int(
-        eventually(
+        wait_until(
             lambda: pid_file.exists() and json.loads(pid_file.read_text())["pid"], description=f"{name} to start"
         )
     )

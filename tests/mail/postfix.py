@@ -18,7 +18,7 @@ from pathlib import Path
 
 from tests.adapters.support.relay import write_certificate
 from tests.free_ports import DELAYED_BIND_PORTS, find_free_port
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 PREFIX = Path("/usr/local/lib/postfix-test")  # see .ci/install-postfix
 LIBRARY = PREFIX / "usr/lib/postfix"
@@ -123,7 +123,7 @@ def run_postfix() -> Iterator[Postfix]:
         _configure(server)
         with subprocess.Popen([LIBRARY / "sbin/master", "-e", str(LIFETIME_SECONDS)], env=server.environment) as master:
             try:
-                eventually(lambda: master.poll() is not None or _is_ready(server), within=30)
+                wait_until(lambda: master.poll() is not None or _is_ready(server), timeout=30)
                 assert master.poll() is None, (root / "log").read_text()
                 yield server
             finally:

@@ -20,9 +20,9 @@ from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from tests.compose.engine import run_daemon
 from tests.compose.shell import read_tail
 from tests.free_ports import find_free_port
-from tests.instance.watching import eventually
 from tests.simulators.vercel_command_line import ROOT, find_node, lock_directory
+from tests.support.waiting import wait_until
 
 SOURCE = Path(__file__).parent / "shop"
 # Not `npm ci`: it asks for the native builds of every platform, which not every registry carries.
@@ -56,7 +56,7 @@ def run_shop(log_path: Path, broken_tables: Sequence[str] = ()) -> Iterator[int]
             with socket.socket() as client:
                 return client.connect_ex(("127.0.0.1", port)) == 0
 
-        eventually(is_listening, description="Next.js to listen")
+        wait_until(is_listening, description="Next.js to listen")
         yield port
 
 

@@ -5,7 +5,7 @@ from playwright.sync_api import expect
 
 from apps.paging import lifecycle
 from apps.paging.models import Page
-from tests.playbooks.support.in_browser import base_url, browser, sign_in
+from tests.playbooks.support.in_browser import base_url, browser, open_signed_in_page
 from tests.stories.cast import list_accessibility_issues
 
 __all__ = ["base_url", "browser"]
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
 def test_responder_pages_and_sees_the_answer(browser, base_url, team):
-    page = sign_in(browser, base_url, team.admin)
+    page = open_signed_in_page(browser, base_url, team.admin)
     page.goto("/incidents/new/")
     page.get_by_label("Title").fill("Checkout fails")
     page.get_by_label("Page Pat Primary").uncheck()

@@ -3,9 +3,9 @@
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
 from apps.paging.models import Page
-from tests.benchmarks.helpers import wait_until
 from tests.communications.support.paging import list_paged_addresses, list_pagerduty_states
 from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
+from tests.support.waiting import wait_until
 
 
 def wait_for_delivery(**filters):

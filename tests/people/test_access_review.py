@@ -18,9 +18,9 @@ from apps.core.exceptions import ApplicationError
 from apps.people.access_review import confirmation, listing
 from apps.people.roles import changes
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.accounts.support.second_factors import enrol_totp
+from tests.support.clients import make_api_client, sign_in
 
 REVIEW_API_URL, REVIEW_PAGE_URL = "/api/v1/access-review", "/people/access/"
 MAY, AUGUST, NOVEMBER = (datetime(2027, month, 3, tzinfo=ZoneInfo("UTC")) for month in (5, 8, 11))

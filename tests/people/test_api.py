@@ -19,8 +19,8 @@ from apps.accounts.standard_roles import STANDARD_ROLES
 from apps.people.access import tokens as giving_tokens
 from apps.timeline.audit_log import SYSTEM
 from apps.web.rest_api import tokens
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import TokenFactory
+from tests.support.clients import make_api_client, sign_in
 
 NEW_PERSON = {"email": "kim@harbour.example", "name": "Kim", "roles": ["founder"]}
 

@@ -10,8 +10,8 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person, Token
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.django_db
 

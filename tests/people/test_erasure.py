@@ -13,8 +13,8 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.people.users import erasure
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import make_api_client, sign_in
 from tests.timeline.forging import get_noted_kind
 
 

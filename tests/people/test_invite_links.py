@@ -22,10 +22,10 @@ from apps.people.users import invite_links
 from apps.people.users.duplicate_accounts import mark_distinct
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.accounts.support.invite_links import copy_path, get_emailed_path, join
 from tests.deployments.factories import ServiceFactory
+from tests.support.clients import make_api_client, sign_in
 
 EMAIL = "tor@example.com"
 

@@ -16,8 +16,8 @@ from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.people.on_call import rotations, schedule
 from apps.people.on_call.schedule import ShiftPattern, get_shift_at
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import make_api_client, sign_in
 
 LONDON = ShiftPattern(date(2026, 3, 2), time(9), 7, ZoneInfo("Europe/London"))  # a Monday
 

@@ -15,7 +15,7 @@ from tests.accounts.support.set_up import create_setup_path
 from tests.chromium import shared_browser
 from tests.getting_started.support.browser_steps import ADMIN, PASSWORD, connect_production, create_organisation
 from tests.stories.cast import TIMEOUT_MS, DemoUsers, fits_viewport_width
-from tests.stories.demo import eventually
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.story
 
@@ -109,4 +109,4 @@ def wait_for_emailed_link(url: str, to: str) -> str:
         links = re.findall(rf"{url}/accounts/(?:password/reset/key|welcome)/\S+", texts[-1]) if texts else []
         return links[-1] if links else ""
 
-    return str(eventually(find_latest_link, description=f"email to {to}"))
+    return str(wait_until(find_latest_link, description=f"email to {to}", timeout=30, interval=0.1))

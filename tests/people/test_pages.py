@@ -18,10 +18,10 @@ from apps.people.roles.changes import create_role
 from apps.portal.navigation.menu import MENU_PAGES, ON_CALL_PAGES, SETTINGS_PAGES, list_allowed_pages
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.deployments.factories import ServiceFactory
+from tests.support.clients import sign_in
 
 MAX_QUERIES = 22  # per page: session, person, permissions, layout and content
 

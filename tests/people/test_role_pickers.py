@@ -16,9 +16,9 @@ from apps.people.roles.staffing import find_unused_roles
 from apps.people.users.forms import AdditionalRoleForm
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.section_form import SectionForm
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 OTHER_ROLES_RE = re.compile(r"<summary>Other roles</summary>.*?</details>", re.DOTALL)
 

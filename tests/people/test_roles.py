@@ -20,10 +20,10 @@ from apps.people.roles.pages import get_roles, list_role_staffing
 from apps.people.roles.staffing import RoleRequirement, assess_staffing
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, Rotation
 from apps.people.on_call import rotations, schedule
 from apps.people.on_call.shift_calendar import MAX_PAGE, build_calendar
-from tests.accounts.conftest import sign_in
+from tests.support.clients import sign_in
 
 NOW = datetime(2026, 3, 18, 12, tzinfo=UTC)  # a Wednesday; London's clocks go forward on 29 March
 

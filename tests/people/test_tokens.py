@@ -13,8 +13,8 @@ from django.utils import timezone
 from apps.accounts.authentication.token_format import generate_secret
 from apps.accounts.models import GroupMapping, IdempotentResponse, Organisation, Person, Role, RoleAssignment, Token
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, TokenFactory
+from tests.support.clients import make_api_client, sign_in
 
 TOKENS, MAPPINGS = "/api/v1/tokens", "/api/v1/group-mappings"
 SERVICE = {"name": "pipeline", "scopes": ["read", "write"], "service": True}

@@ -9,7 +9,7 @@ import pytest
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.people.on_call.working_days import business_days_after, set_calendar
-from tests.accounts.conftest import make_api_client, sign_in
+from tests.support.clients import make_api_client, sign_in
 
 CHRISTMAS_EVE = datetime(2026, 12, 24, 3, tzinfo=UTC)  # a Thursday, two in the afternoon in Melbourne
 

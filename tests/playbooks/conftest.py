@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
-from django.test import Client
 
 from apps.accounts.models import Organisation, Person
-from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 
 
@@ -50,16 +47,3 @@ def sam(mavericks: Organisation) -> Person:
 def mallory(db: None) -> Person:
     """Return the administrator of another organisation."""
     return PersonFactory(organisation=OrganisationFactory(slug="elsewhere"), name="Mallory", roles=["admin"])
-
-
-def browser_for(person: Person, **kwargs: Any) -> Client:
-    """Return a test client signed in as the person."""
-    client = Client(**kwargs)
-    client.force_login(person.user, backend="django.contrib.auth.backends.ModelBackend")
-    return client
-
-
-def api_client_for(person: Person, *scopes: str) -> Client:
-    """Return a client with an API token for the person; all scopes by default."""
-    token = TokenFactory(person=person, scopes=scopes or ("read", "write", "approve", "admin"))
-    return Client(headers=token.header)

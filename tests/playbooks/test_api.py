@@ -5,9 +5,9 @@ import json
 import pytest
 
 from apps.playbooks.models import Revision
-from tests.playbooks.conftest import api_client_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import make_api_client
 
 URL = "/api/v1/playbooks"
 REVISION_URL = f"{URL}/portal-release-rollback/revisions/1"
@@ -22,7 +22,7 @@ def post_publication(client, revision_url=REVISION_URL, body=""):
 
 
 def test_example_playbook_is_drafted_read_and_published(rae):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     draft_response = post_draft(client)
     assert draft_response.status_code == 201, draft_response.content
     assert draft_response.json()["state"] == "draft"
@@ -42,13 +42,13 @@ def test_example_playbook_is_drafted_read_and_published(rae):
 
 def test_draft_accepts_json(rae):
     document = {"version": 1, "slug": "a", "name": "A", "steps": [{"name": "Look", "check": {"path": "/"}}]}
-    draft_response = post_draft(api_client_for(rae), json.dumps(document), "application/json")
+    draft_response = post_draft(make_api_client(rae), json.dumps(document), "application/json")
     assert draft_response.status_code == 201, draft_response.content
     assert draft_response.json()["definition"] == document
 
 
 def test_validation_problems_include_line_numbers(rae):
-    response = post_draft(api_client_for(rae), MINIMAL_PLAYBOOK.replace("hosting.rollback", "hostings.rollback"))
+    response = post_draft(make_api_client(rae), MINIMAL_PLAYBOOK.replace("hosting.rollback", "hostings.rollback"))
     assert response.status_code == 422
     assert response.headers["Content-Type"] == "application/problem+json"
     assert response.json()["code"] == "invalid_playbook"
@@ -70,13 +70,13 @@ def test_validation_problems_include_line_numbers(rae):
     ],
 )
 def test_invalid_bodies_are_rejected(rae, content, content_type, status):
-    response = post_draft(api_client_for(rae), content, content_type)
+    response = post_draft(make_api_client(rae), content, content_type)
     assert response.status_code == status, response.content
     assert not Revision.objects.exists()
 
 
 def test_same_idempotency_key_replays_first_response(rae):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     responses = [post_draft(client, headers={"Idempotency-Key": "k1"}) for _ in range(2)]
     assert responses[0].json() == responses[1].json()
     assert Revision.objects.count() == 1
@@ -85,7 +85,7 @@ def test_same_idempotency_key_replays_first_response(rae):
 
 
 def test_form_body_is_rejected_with_or_without_idempotency_key(rae):
-    client, form = api_client_for(rae), {"file": MINIMAL_PLAYBOOK}
+    client, form = make_api_client(rae), {"file": MINIMAL_PLAYBOOK}
     responses = [client.post(URL, form, headers=headers) for headers in ({}, {"Idempotency-Key": "k1"})]
     assert [(response.status_code, response.json()["code"]) for response in responses] == [
         (422, "invalid_playbook")
@@ -93,7 +93,7 @@ def test_form_body_is_rejected_with_or_without_idempotency_key(rae):
 
 
 def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     # A "*" prefix would delete every cache key, which is a lint error.
     RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     lint_response = post_publication(client, body={"comment": "Wide."})
@@ -110,13 +110,13 @@ def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
 
 def test_scopes_and_permissions_are_enforced(rae, ivo, sam, mavericks):
     """Rae may edit playbooks, Ivo may only read them, and Sam has no access."""
-    assert post_draft(api_client_for(rae, "read")).status_code == 403
-    assert post_draft(api_client_for(ivo)).status_code == 403
+    assert post_draft(make_api_client(rae, "read")).status_code == 403
+    assert post_draft(make_api_client(ivo)).status_code == 403
     RevisionFactory(organisation=mavericks)
     # Publishing needs the admin scope.
-    assert post_publication(api_client_for(rae, "read", "write")).status_code == 403
-    assert api_client_for(ivo, "read").get(REVISION_URL).status_code == 200
-    assert api_client_for(sam, "read").get(REVISION_URL).status_code == 403
+    assert post_publication(make_api_client(rae, "read", "write")).status_code == 403
+    assert make_api_client(ivo, "read").get(REVISION_URL).status_code == 200
+    assert make_api_client(sam, "read").get(REVISION_URL).status_code == 403
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_scopes_and_permissions_are_enforced(rae, ivo, sam, mavericks):
 )
 def test_cross_tenant_and_unknown_playbook_return_identical_404(mavericks, rae, mallory, path):
     RevisionFactory(organisation=mavericks)
-    unknown, foreign = api_client_for(rae).get(URL + path), api_client_for(mallory).get(REVISION_URL)
+    unknown, foreign = make_api_client(rae).get(URL + path), make_api_client(mallory).get(REVISION_URL)
     assert (unknown.status_code, foreign.status_code) == (404, 404)
     assert unknown.json() == foreign.json()
-    assert post_publication(api_client_for(mallory)).status_code == 404
+    assert post_publication(make_api_client(mallory)).status_code == 404

@@ -32,9 +32,9 @@ from rollback_portal.sdk import CommandLine
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.conventions.tables.recognised_commands import format_example
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.factories import RevisionFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 DECLARATIONS = list_declarations(map(get_provider, BUILT_IN_PROVIDERS))
 REVISION_URL = "/playbooks/portal-release-rollback/revisions/1"
@@ -155,15 +155,15 @@ def environments(mavericks):
 
 
 def test_printout_for_connections_reimports_exactly(environments, rae) -> None:
-    markdown = browser_for(rae).get(f"{REVISION_URL}/playbook.md").content
+    markdown = sign_in(rae, force=True).get(f"{REVISION_URL}/playbook.md").content
     command = "shop (production): Run `heroku releases:rollback <rollback target deployment> --app shop-live`."
     assert command in markdown.decode()
     assert b"--app blog-live" in markdown
     assert not re.search(rb"vercel rollback|s3cret", markdown)
-    assert api_client_for(rae).get(f"/api/v1{REVISION_URL}", headers={"Accept": "text/markdown"}).content == markdown
-    assert b"--app shop-live</code>" in browser_for(rae).get(f"{REVISION_URL}/print/").content
+    assert make_api_client(rae).get(f"/api/v1{REVISION_URL}", headers={"Accept": "text/markdown"}).content == markdown
+    assert b"--app shop-live</code>" in sign_in(rae, force=True).get(f"{REVISION_URL}/print/").content
     result = import_document(markdown)
-    source = browser_for(rae).get(f"{REVISION_URL}/playbook.yaml").content.decode()
+    source = sign_in(rae, force=True).get(f"{REVISION_URL}/playbook.yaml").content.decode()
     assert [content_hash(draft) for draft in result.drafts] == [content_hash(parse(source))]
     assert {entry.outcome for entry in result.entries} == {LineOutcome.UNDERSTOOD}
     edited = import_document(markdown.replace(b"--app shop-live", b"--app other"))
@@ -179,7 +179,7 @@ def test_printout_hides_other_services_and_settings_from_a_scoped_user(environme
     )
     grants.sync_permissions([role])
     person = PersonFactory(organisation=mavericks, roles=["shop-crew"])
-    markdown = browser_for(person).get(f"{REVISION_URL}/playbook.md").content.decode()
+    markdown = sign_in(person, force=True).get(f"{REVISION_URL}/playbook.md").content.decode()
     assert "`heroku releases:rollback <rollback target deployment> --app <app>`" in markdown
     assert not re.search(r"blog|fly deploy|shop-live", markdown)
 

@@ -12,9 +12,9 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash, to_document, to_yaml
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.writer import emit
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 FULL = parse(FULL_PLAYBOOK)
 MINIMAL_LINES = MINIMAL_PLAYBOOK.splitlines(keepends=True)  # steps 1 to 5 are at indexes 5 to 9
@@ -164,7 +164,7 @@ def test_revision_page_folds_yaml_diff_unless_it_is_all_there_is(mavericks, rae)
     reworded = MINIMAL_PLAYBOOK.replace("Rollback initiated", long_text).replace("founder, client", "client")
     RevisionFactory(organisation=mavericks, content=reworded, published=True)
     RevisionFactory(organisation=mavericks, content=f"{reworded}# A comment\n")
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     in_words, comment_only = (
         client.get(f"/playbooks/portal-release-rollback/revisions/{number}/").content.decode() for number in (2, 3)
     )
@@ -179,7 +179,7 @@ def test_revision_page_folds_yaml_diff_unless_it_is_all_there_is(mavericks, rae)
 
 def test_first_draft_shows_its_risks(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK + RESTORE)
-    html = browser_for(rae).get("/playbooks/portal-release-rollback/revisions/1/").content.decode()
+    html = sign_in(rae, force=True).get("/playbooks/portal-release-rollback/revisions/1/").content.decode()
     assert "Instructions: Restore the backup." in html[html.index("Risk: Irreversible step") :]
 
 

@@ -12,8 +12,8 @@ from apps.playbooks import lifecycle
 from apps.playbooks.git import push
 from apps.playbooks.models import GitSource, Revision
 from apps.timeline.models import Event
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.support.clients import make_api_client, sign_in
 
 CONTENT = MINIMAL_PLAYBOOK.replace("all_of: [founder, client-success-lead]", "any_of: [incident-commander]")
 COMMIT = "a" * 40
@@ -28,17 +28,17 @@ def post_push(client, file=None, **fields):
 
 
 def test_source_is_linked_on_the_page_in_the_editor_and_in_the_api(rae, ivo):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     assert post_push(client).status_code == 200
     source = client.get(API_URL).json()["source"]
     assert (source["url"], source["pushed_by"], source["edited_in_portal"]) == (FILE_URL, "Rae", False)
     for url in (PAGE_URL, f"{PAGE_URL}draft/", f"{PAGE_URL}draft/steps/1/"):
-        html = browser_for(rae).get(url).content.decode()
+        html = sign_in(rae, force=True).get(url).content.decode()
         assert (f'href="{FILE_URL}"' in html, "<web>" in html) == (True, False)
     assert "s3cret" not in str(list(Event.objects.values_list("text", "details")))
     lifecycle.revise(Revision.objects.get(), by=rae, content=CONTENT + "# Edited\n", edits=0)
     assert client.get("/api/v1/playbooks").json()["items"][0]["source"]["edited_in_portal"]
-    assert browser_for(ivo).get(PAGE_URL).context["is_ahead_of_source"]
+    assert sign_in(ivo, force=True).get(PAGE_URL).context["is_ahead_of_source"]
 
 
 @pytest.mark.parametrize(
@@ -55,15 +55,15 @@ def test_source_is_linked_on_the_page_in_the_editor_and_in_the_api(rae, ivo):
     ],
 )
 def test_invalid_push_is_rejected(rae, ivo, fields):
-    response = post_push(api_client_for(rae), **fields)
+    response = post_push(make_api_client(rae), **fields)
     assert (response.status_code, b"s3cret" in response.content, Revision.objects.count()) == (422, False, 0)
 
 
 def test_unlinking_keeps_revisions_and_protects_them(rae, ivo):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     post_push(client)
-    assert browser_for(ivo).post(f"{PAGE_URL}source/removal/").status_code == 403
-    assert browser_for(rae).post(f"{PAGE_URL}source/removal/").status_code == 302
+    assert sign_in(ivo, force=True).post(f"{PAGE_URL}source/removal/").status_code == 403
+    assert sign_in(rae, force=True).post(f"{PAGE_URL}source/removal/").status_code == 302
     assert client.delete(f"{API_URL}/source").json()["code"] == "not_linked"
     assert (
         post_push(client, {"content": CONTENT + "# Changed\n"}).json()["files"][0]["conflict"]["code"] == "not_linked"
@@ -74,12 +74,12 @@ def test_unlinking_keeps_revisions_and_protects_them(rae, ivo):
 
 
 def test_other_organisation_has_its_own_files(rae, ivo, mallory):
-    post_push(api_client_for(rae))
-    assert api_client_for(mallory).get("/api/v1/playbook-files").json()["items"] == []
+    post_push(make_api_client(rae))
+    assert make_api_client(mallory).get("/api/v1/playbook-files").json()["items"] == []
 
 
 def test_edit_made_after_validation_is_detected_under_the_lock(rae, ivo, monkeypatch):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     post_push(client)
     lock_playbooks = push._lock_playbooks
 
@@ -108,5 +108,5 @@ def test_concurrent_first_pushes_create_one_revision(rae, ivo, monkeypatch, seco
 
     monkeypatch.setattr(push, "_lock_playbooks", lock_together)
     with ThreadPoolExecutor(2) as executor:
-        assert sorted(executor.map(run, [api_client_for(rae), api_client_for(rae)], ["", second_text])) == statuses
+        assert sorted(executor.map(run, [make_api_client(rae), make_api_client(rae)], ["", second_text])) == statuses
     assert Revision.objects.get().content == GitSource.objects.get().content

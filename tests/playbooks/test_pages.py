@@ -7,10 +7,10 @@ import pytest
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Playbook, Revision
 from tests.editor_pages import EditorPage
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.shipped import load_shipped
+from tests.support.clients import sign_in
 
 PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 LONGER_TIMEOUT_PLAYBOOK = MINIMAL_PLAYBOOK.replace("within_seconds: 60", "within_seconds: 90")
@@ -24,7 +24,7 @@ def get_hidden_field(response, name):
 
 
 def open_yaml_tab(person):
-    return EditorPage(browser_for(person), f"{PLAYBOOK_URL}/draft/")
+    return EditorPage(sign_in(person, force=True), f"{PLAYBOOK_URL}/draft/")
 
 
 def publish_draft(client, comment):
@@ -35,7 +35,7 @@ def publish_draft(client, comment):
 def test_list_shows_published_revision_and_draft(mavericks, ivo):
     RevisionFactory(organisation=mavericks, published=True)
     RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK)
-    html = browser_for(ivo).get("/playbooks/").content.decode()
+    html = sign_in(ivo, force=True).get("/playbooks/").content.decode()
     assert "Portal release rollback" in html
     assert "Founder and Client Success Lead" in html
     assert f'href="{PLAYBOOK_URL}/revisions/2/"' in html
@@ -45,7 +45,7 @@ def test_list_shows_published_revision_and_draft(mavericks, ivo):
 
 
 def test_empty_list_shows_placeholder(rae):
-    assert "No playbooks yet" in browser_for(rae).get("/playbooks/").content.decode()
+    assert "No playbooks yet" in sign_in(rae, force=True).get("/playbooks/").content.decode()
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_empty_list_shows_placeholder(rae):
 )
 def test_every_playbook_can_be_shown_edited_and_compared(mavericks, rae, content):
     revision = lifecycle.create_draft(mavericks, by=rae, content=content)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     playbook_url = f"/playbooks/{revision.playbook.slug}"
     for url in (f"{playbook_url}/", f"{playbook_url}/draft/", f"{playbook_url}/revisions/1/"):
         assert client.get(url).status_code == 200
@@ -113,7 +113,7 @@ def test_stale_edit_does_not_revert_newly_published_revision(mavericks, rae, ada
 
 def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     html = client.post(f"{PLAYBOOK_URL}/preview/", {"content": DELETE_ALL_PLAYBOOK}).content.decode()
     assert html.strip().startswith('<div id="preview"')
     assert "Line 8: Step 3 would delete every key." in html
@@ -125,7 +125,7 @@ def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
 
 def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     RevisionFactory(organisation=mavericks)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     page = client.get(f"{PLAYBOOK_URL}/revisions/1/")
     form_data = {"edits": get_hidden_field(page, "edits"), "comment": "Good.", "reason": "The founder joins on Monday."}
     client.post(f"{PLAYBOOK_URL}/revisions/1/publication/", form_data)
@@ -145,7 +145,7 @@ def test_playbook_text_is_escaped(mavericks, rae):
         "Tell the", "<b>Tell</b>"
     )
     lifecycle.create_draft(mavericks, by=rae, content=content)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     for url in (f"{PLAYBOOK_URL}/", f"{PLAYBOOK_URL}/draft/", f"{PLAYBOOK_URL}/revisions/1/", "/playbooks/"):
         html = client.get(url).content.decode()
         assert "<script>alert" not in html
@@ -155,14 +155,16 @@ def test_playbook_text_is_escaped(mavericks, rae):
 def test_pages_enforce_permissions_and_tenant_isolation(mavericks, ivo, sam, mallory):
     """Ivo has read-only access, Sam has none, and Mallory belongs to another organisation."""
     RevisionFactory(organisation=mavericks, published=True)
-    assert browser_for(ivo).get(f"{PLAYBOOK_URL}/").status_code == 200
-    assert browser_for(ivo).get(f"{PLAYBOOK_URL}/draft/").status_code == 403
-    assert browser_for(ivo).post(f"{PLAYBOOK_URL}/draft/", {"content": LONGER_TIMEOUT_PLAYBOOK}).status_code == 403
-    assert browser_for(ivo).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 403
-    assert browser_for(sam).get(f"{PLAYBOOK_URL}/").status_code == 403
+    assert sign_in(ivo, force=True).get(f"{PLAYBOOK_URL}/").status_code == 200
+    assert sign_in(ivo, force=True).get(f"{PLAYBOOK_URL}/draft/").status_code == 403
+    assert (
+        sign_in(ivo, force=True).post(f"{PLAYBOOK_URL}/draft/", {"content": LONGER_TIMEOUT_PLAYBOOK}).status_code == 403
+    )
+    assert sign_in(ivo, force=True).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 403
+    assert sign_in(sam, force=True).get(f"{PLAYBOOK_URL}/").status_code == 403
     for path in ("/", "/draft/", "/revisions/1/"):
-        assert browser_for(mallory).get(PLAYBOOK_URL + path).status_code == 404
-    assert browser_for(mallory).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 404
+        assert sign_in(mallory, force=True).get(PLAYBOOK_URL + path).status_code == 404
+    assert sign_in(mallory, force=True).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 404
 
 
 def test_schema_is_public(client):

@@ -10,7 +10,7 @@ from apps.playbooks.models import Playbook, Revision
 from apps.runbook_import import lifecycle
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
-from tests.playbooks.support.in_browser import PLAYBOOK_URL, VIEWPORT_SIZES, base_url, browser, sign_in
+from tests.playbooks.support.in_browser import PLAYBOOK_URL, VIEWPORT_SIZES, base_url, browser, open_signed_in_page
 from tests.runbook_import.laundry import NOTES, RUNBOOK
 
 __all__ = ["base_url", "browser"]
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 def test_preview_updates_while_typing_and_publish_creates_revision(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, base_url, rae, "phone")
+    page = open_signed_in_page(browser, base_url, rae, "phone")
     page.goto(f"{PLAYBOOK_URL}/draft/")
     editor = page.get_by_label("Playbook YAML")
     editor.fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
@@ -38,7 +38,7 @@ def test_preview_updates_while_typing_and_publish_creates_revision(browser, base
 
 def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, base_url, rae, java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/3/")
     page.get_by_label("On failure", exact=True).select_option("continue")
     page.get_by_role("button", name="Save draft").click()
@@ -55,7 +55,7 @@ def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
 def test_import_can_be_corrected_on_phone_without_javascript(browser, base_url, rae):
     text = b"# Shop rollback\n1. Clear it: `redis-cli flushdb`\n2. We sell bread.\n"
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text)
-    page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"/playbooks/documents/{document.pk}/")
     page.get_by_label("Service", exact=True).select_option(label="Any service")
     page.get_by_role("button", name="Save service").click()
@@ -71,7 +71,7 @@ def test_import_can_be_corrected_on_phone_without_javascript(browser, base_url, 
 
 def test_quick_import_choices_are_saved_in_order_and_a_rejected_one_is_reset(browser, base_url, rae):
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
-    page = sign_in(browser, base_url, rae)
+    page = open_signed_in_page(browser, base_url, rae)
     page.goto(f"/playbooks/documents/{document.pk}/")
     held_requests = []
     page.route("**/choices/*", lambda route: held_requests.append(route), times=1)

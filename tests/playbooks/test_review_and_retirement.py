@@ -16,9 +16,9 @@ from apps.playbooks.lifecycle import review, upkeep
 from apps.playbooks.models import Playbook
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.support.review_and_retirement import cast_review_vote
+from tests.support.clients import make_api_client, sign_in
 
 REVIEWED = MINIMAL_PLAYBOOK.replace("approvals:", "reviewers: [technical-lead]\nreview_every_days: 90\napprovals:", 1)
 NOW = datetime(2026, 8, 18, 4, 2, tzinfo=UTC)
@@ -44,7 +44,7 @@ def test_publication_waits_for_reviewer_approval(mavericks: Any, rae: Person, te
     # The reviewer requests changes.
     cast_review_vote(draft, tess, "reject", "Name the cache in step 3.")
     assert draft.state == "draft"
-    html = browser_for(rae).get(f"/playbooks/{draft.playbook.slug}/revisions/1/").content.decode()
+    html = sign_in(rae, force=True).get(f"/playbooks/{draft.playbook.slug}/revisions/1/").content.decode()
     assert "Tess requested changes." in html
     assert "Name the cache in step 3." in html
     # The author resubmits and the reviewer approves.
@@ -91,7 +91,7 @@ def test_stale_playbook_lists_overdue_review_and_drill() -> None:
 def test_confirmation_clears_overdue_review(published_playbook: Playbook, rae: Person, ivo: Person) -> None:
     # The review was due seven days after this run.
     upkeep.record_use(published_playbook.pk, ended_at=timezone.now() - timedelta(days=20), in_production=True)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert "Review was due 13 days ago." in client.get("/playbooks/").content.decode()
     with pytest.raises(ForbiddenError):
         upkeep.confirm(published_playbook, by=ivo)
@@ -106,9 +106,11 @@ def test_retired_playbook_is_not_offered_until_reinstated(
         upkeep.retire(published_playbook, by=ivo, reason="Old")
     with pytest.raises(InvalidInputError, match="Enter a reason"):
         upkeep.retire(published_playbook, by=rae, reason=" ")
-    browser_for(rae).post(f"/playbooks/{published_playbook.slug}/retirement/", {"reason": "The portal moved."})
+    sign_in(rae, force=True).post(f"/playbooks/{published_playbook.slug}/retirement/", {"reason": "The portal moved."})
     assert not library.get_available(published_playbook.organisation_id).exists()
-    assert "The portal moved." in browser_for(rae).get(f"/playbooks/{published_playbook.slug}/").content.decode()
+    assert (
+        "The portal moved." in sign_in(rae, force=True).get(f"/playbooks/{published_playbook.slug}/").content.decode()
+    )
     with raises_code("already_retired"):
         upkeep.retire(published_playbook, by=rae, reason="Again")
     upkeep.reinstate(published_playbook, by=rae)
@@ -116,7 +118,7 @@ def test_retired_playbook_is_not_offered_until_reinstated(
 
 
 def test_api_retires_reinstates_and_confirms(published_playbook: Playbook, rae: Person) -> None:
-    client, url = api_client_for(rae), f"/api/v1/playbooks/{published_playbook.slug}"
+    client, url = make_api_client(rae), f"/api/v1/playbooks/{published_playbook.slug}"
     body = client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").json()
     assert (body["retired_because"], body["stale"]) == ("Old", [])
     assert client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").status_code == 409

@@ -8,9 +8,9 @@ from apps.playbooks.library import render_markdown
 from apps.playbooks.lifecycle.review import request_review
 from apps.runbook_import.importer import import_document
 from apps.runbook_import.line_report import LineOutcome
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.errors import raises_code
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.django_db
 

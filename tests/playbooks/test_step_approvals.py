@@ -19,10 +19,10 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
 from tests.editor_pages import EditorPage
 from tests.playbooks.catalogue import CATALOGUE
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.editor_forms import change_step
+from tests.support.clients import sign_in
 
 GATE_STEP = (
     "  - {name: The hotfix may go out, approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 10}}\n"
@@ -101,7 +101,7 @@ def test_linter_checks_step_approvals():
 
 def test_step_approvals_can_be_edited_in_form(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=WITH_STEP_APPROVALS, published=True)
-    page = EditorPage(browser_for(rae), f"{PLAYBOOK_URL}/draft/steps/3/")
+    page = EditorPage(sign_in(rae, force=True), f"{PLAYBOOK_URL}/draft/steps/3/")
     rule = {"approvals-who": "all", "approvals-voters": ["founder", "technical-lead"], "approvals-due_minutes": 7}
     assert page.type(rule) == 200
     step = parse(Revision.objects.get(number=2).content).steps[2]

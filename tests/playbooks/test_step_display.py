@@ -14,8 +14,8 @@ from apps.playbooks.views.presenters import build_step_rows
 from apps.providers.models import Connection
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 PLAYBOOK = f"""\
 version: 1
@@ -51,7 +51,7 @@ steps:
 @pytest.mark.parametrize("path", ["", "revisions/1/", "draft/", "draft/steps/1/"])
 def test_instructions_are_rendered_whole(mavericks: Any, rae: Any, path: str) -> None:
     RevisionFactory(organisation=mavericks, content=PLAYBOOK, published=True)
-    html = compact_html(browser_for(rae).get(f"/playbooks/shop/{path}"))
+    html = compact_html(sign_in(rae, force=True).get(f"/playbooks/shop/{path}"))
     assert "The end. </p>" in html
     assert '<a href="https://docs.example.com/queue"' in html
     assert "<code>drain mail</code>" in html
@@ -62,7 +62,7 @@ def test_instructions_are_rendered_whole(mavericks: Any, rae: Any, path: str) ->
 
 def test_total_duration_includes_manual_steps(mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, content=PLAYBOOK, published=True)
-    context = browser_for(rae).get("/playbooks/shop/").context
+    context = sign_in(rae, force=True).get("/playbooks/shop/").context
     assert [(row.typical_seconds, row.is_duration_assumed) for row in context["steps"]] == [
         (300, True),
         (20, False),

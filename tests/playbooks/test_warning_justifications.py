@@ -16,7 +16,7 @@ from apps.playbooks.file_format.writer import to_document
 from apps.playbooks.lifecycle.publication import Justifications, JustificationsMissingError
 from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import Revision
-from tests.playbooks.conftest import api_client_for, browser_for
+from tests.support.clients import make_api_client, sign_in
 
 REVISIONS_URL = "/playbooks/shop/revisions"
 API_URL = "/api/v1/playbooks"
@@ -105,7 +105,7 @@ def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae:
 
 def test_api_lists_warnings_that_lack_a_reason(mavericks: Organisation, rae: Person) -> None:
     create_draft(mavericks, rae)
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     url = f"{API_URL}/shop/revisions/1/publication"
     rejection = client.post(url, {"reasons": {"nobody_agrees": "It only looks."}}, "application/json")
     assert (rejection.status_code, rejection.json()["code"]) == (422, "reasons_missing")
@@ -120,7 +120,7 @@ def test_api_lists_warnings_that_lack_a_reason(mavericks: Organisation, rae: Per
 
 def test_page_requires_description_that_justifies_remaining_warnings(mavericks: Organisation, rae: Person) -> None:
     create_draft(mavericks, rae)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     page = client.get(f"{REVISIONS_URL}/1/")
     assert not page.context["form"]["comment"].value()  # a generated summary justifies nothing
     own_reason = {page.context["form"].open_findings[0].key: "It only looks."}
@@ -134,7 +134,7 @@ def test_page_requires_description_that_justifies_remaining_warnings(mavericks: 
 
 def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisation, rae: Person) -> None:
     lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.")
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     form_data = {
         "content": SHOP_PLAYBOOK.replace("<time>", "<noon>"),
         "operation": "publish",
@@ -158,7 +158,7 @@ def _publish(client: Client, html: str, reason: str) -> str:
 
 
 def test_findings_endpoint_lints_without_saving(mavericks: Organisation, ivo: Person) -> None:
-    client = api_client_for(ivo, "write")
+    client = make_api_client(ivo, "write")
     lint_result = client.post(f"{API_URL}/findings", SHOP_PLAYBOOK, content_type="application/yaml").json()
     assert lint_result["publishable"] is True
     assert [(finding["code"], finding["line"], finding["column"]) for finding in lint_result["findings"]] == [

@@ -11,7 +11,7 @@ from urllib.request import urlopen
 
 from rollback_portal.instance import binaries
 from tests.free_ports import find_free_port
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 
 @contextmanager
@@ -43,4 +43,4 @@ def wait_for_alerts(base_url: str, *names: str) -> None:
             return False
         return {alert["labels"]["alertname"] for alert in alerts if alert["state"] == "firing"} == set(names)
 
-    eventually(alerts_match, within=60, description=f"{' and '.join(names) or 'no alerts'} at Prometheus")
+    wait_until(alerts_match, timeout=60, description=f"{' and '.join(names) or 'no alerts'} at Prometheus")

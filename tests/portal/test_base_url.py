@@ -17,9 +17,9 @@ from apps.portal import urls
 from apps.portal.api.root import api
 from apps.portal.http.request_handling import ThreadPoolHandler
 from rollback_portal.environment import split_base_url
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 LOCAL_URL_RE = re.compile(r'(?:href|src|action|hx-\w+|data-[\w-]+)="(/[^"#]*)')

@@ -23,7 +23,8 @@ from apps.rollbacks.models import Worker
 from rollback_portal.instance import liveness
 from rollback_portal.instance.data_dir import ROOT
 from tests.instance.driver import LIVENESS_SCRIPT
-from tests.instance.watching import SupervisorProcess, eventually, has_exited, wait_for_pid
+from tests.instance.watching import SupervisorProcess, has_exited, wait_for_pid
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -36,7 +37,7 @@ def poller(monkeypatch: pytest.MonkeyPatch) -> Iterator[worker.Poller]:
 
 
 def wait_for_report(liveness_file: Path) -> None:
-    eventually(lambda: liveness_file.exists() and liveness_file.read_text(), description="the liveness file")
+    wait_until(lambda: liveness_file.exists() and liveness_file.read_text(), description="the liveness file")
 
 
 def hold_lease(overdue_seconds: float) -> lease.Heartbeat:
@@ -51,7 +52,7 @@ def test_supervisor_replaces_a_suspended_worker(data_dir: Path, clean_env: dict[
         old_pid = wait_for_pid(supervisor.data_dir, "worker")
         wait_for_report(supervisor.data_dir.run / "worker.alive")
         os.kill(old_pid, signal.SIGSTOP)
-        eventually(lambda: wait_for_pid(supervisor.data_dir, "worker") != old_pid)
+        wait_until(lambda: wait_for_pid(supervisor.data_dir, "worker") != old_pid)
         assert has_exited(old_pid)
 
 
@@ -111,7 +112,7 @@ def test_container_check_spares_a_worker_after_a_clock_jump(tmp_path: Path, monk
 def test_poller_runs_the_self_test_in_its_first_round(poller: worker.Poller, transactional_db: None) -> None:
     poller.start()
     try:
-        eventually(Worker.objects.filter(self_test_passed_at__isnull=False).exists, within=self_test.INTERVAL_SECONDS)
+        wait_until(Worker.objects.filter(self_test_passed_at__isnull=False).exists, timeout=self_test.INTERVAL_SECONDS)
     finally:
         poller.stop()
         poller.loop_threads[0].join(30)
@@ -134,7 +135,7 @@ def test_stuck_executor_is_a_hang_unless_a_run_is_making_progress(
             assert not worker_watchdog.diagnose_hang(poller)
     finally:
         released.set()
-    eventually(lambda: not worker_watchdog.diagnose_hang(poller))
+    wait_until(lambda: not worker_watchdog.diagnose_hang(poller))
 
 
 def test_one_stuck_run_fails_the_self_test_and_is_a_hang(poller: worker.Poller, transactional_db: None) -> None:

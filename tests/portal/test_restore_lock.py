@@ -14,7 +14,7 @@ from django.urls import path
 from apps.portal import urls
 from apps.portal.backup import restore_lock
 from apps.portal.database.pooler_check import open_raw_connection
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 # What a request gets outside a restore: undefined_table, insufficient_privilege, lock_not_available, deadlock_detected.
 STATUS_BY_SQLSTATE = {"42P01": 500, "42501": 500, "55P03": 409, "40P01": 409}
@@ -50,7 +50,7 @@ def test_database_errors_are_503_only_during_a_restore(sqlstate: str) -> None:
     assert (page.status_code, page["Retry-After"]) == (503, "2")
     assert (api_response.status_code, api_response.json()["code"]) == (503, "database_restoring")
     # This comes last, because a check that finds no restore holds a shared lock until the test's transaction ends.
-    eventually(lambda: not restore_lock.is_restore_running(), description="Postgres to release the lock")
+    wait_until(lambda: not restore_lock.is_restore_running(), description="Postgres to release the lock")
     assert client.get(f"/api/v1/fail/{sqlstate}").status_code == STATUS_BY_SQLSTATE[sqlstate]
 
 

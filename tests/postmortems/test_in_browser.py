@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 
 from apps.postmortems import follow_ups, lifecycle, working_copy
 from tests.accounts.browser import sign_in_with_password
-from tests.playbooks.support.in_browser import base_url, browser, sign_in
+from tests.playbooks.support.in_browser import base_url, browser, open_signed_in_page
 
 __all__ = ["base_url", "browser"]
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
@@ -20,7 +20,7 @@ def postmortem(incident, ian):
 
 @pytest.fixture
 def page(postmortem, ian, base_url, browser):
-    page = sign_in(browser, base_url, ian, "phone")
+    page = open_signed_in_page(browser, base_url, ian, "phone")
     page.on("dialog", lambda dialog: dialog.accept())
     page.goto(f"{postmortem.get_absolute_url()}edit/")
     return page

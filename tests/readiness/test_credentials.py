@@ -17,11 +17,11 @@ from apps.providers.models import Connection
 from apps.readiness.evaluation import evaluate
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.breakages import ROLLBACK_STEP, get_connection, replace_token, use_playbook, use_steps
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

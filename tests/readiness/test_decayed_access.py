@@ -11,9 +11,9 @@ from apps.providers.models import Connection
 from apps.readiness import checking
 from apps.readiness.notifications import dispatch
 from apps.rollbacks.engine import loop
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.readiness.support.notifications import advance
+from tests.support.clients import make_api_client
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 

@@ -17,13 +17,13 @@ from apps.readiness.context import build_context, build_offline_context
 from apps.readiness.current import get_readiness
 from apps.rollbacks import commands
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.playbooks.support.connections import connect
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 

@@ -17,7 +17,6 @@ from apps.readiness.results import CheckName
 from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.channels import fail_delivery
 from tests.deployments.factories import DeploymentFactory
@@ -25,6 +24,7 @@ from tests.readiness import breakages
 from tests.readiness.breakages import ROLLBACK_STEP, use_playbook, use_restore, use_steps
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.rollbacks.support.scripts_and_commands import db_relay, scratch_db
+from tests.support.clients import sign_in
 
 __all__ = ["db_relay", "scenario", "scratch_db"]
 

@@ -20,12 +20,12 @@ from apps.people.users.erasure import erase
 from apps.rollbacks.commands import submit_ballot
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 

@@ -15,10 +15,10 @@ from apps.readiness import checking, rechecks
 from apps.readiness.checks import playbook_checks
 from apps.readiness.checks.check_selection import select_checks
 from apps.readiness.context import build_context
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.readiness.breakages import ROLLBACK_STEP, use_steps
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import make_api_client
 
 __all__ = ["scenario"]
 

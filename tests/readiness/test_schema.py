@@ -14,7 +14,6 @@ from apps.readiness.models import EnvironmentReadiness
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.consumers import consume_events
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.databases.conftest import (
     ADD_COUPON,
@@ -26,6 +25,7 @@ from tests.databases.conftest import (
     unconnected_shop,
 )
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["allow_loopback", "postgres", "scratch_connection", "shop", "unconnected_shop"]
 

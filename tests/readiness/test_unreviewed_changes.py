@@ -6,10 +6,10 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.providers.models import Connection
 from apps.readiness.evaluation import evaluate
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.approvals.baseline import approve_configuration
 from tests.readiness.breakages import ROLLBACK_STEP, assign_role, use_playbook
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 

@@ -19,7 +19,7 @@ from rollback_portal.instance.databases import servers
 from rollback_portal.instance.supervisor import Supervisor
 from tests.acceptance.client import PortalApi
 from tests.acceptance.instance import PortalInstance
-from tests.acceptance.waiting import wait_until
+from tests.support.waiting import wait_until
 
 # Renewing the released tokens, rather than creating new ones, also checks that their stored hashes still authenticate.
 RENEW_TOKENS = "UPDATE public.accounts_token SET expires_at = now() + interval '1 day' WHERE expires_at IS NOT NULL"
@@ -72,7 +72,7 @@ def load_data(snapshot_dir: Path, data_dir: Path) -> None:
 
 def unfreeze(demo: Demo, operator: PortalApi, emails: list[str]) -> None:
     """Lift the freeze that the first worker sets on a restored database."""
-    wait_until(lambda: operator.list_all("/freezes", active="true"))
+    wait_until(lambda: operator.list_all("/freezes", active="true"), timeout=120, interval=0.05)
     first_user, second_user = emails
     demo.run_command("unfreeze", "--all", "--reason", "Compared", "--user", first_user, "--second", second_user)
 

@@ -13,10 +13,10 @@ from apps.accounts.baseline_entries import EntryKind
 from rollback_portal.instance import environment
 from rollback_portal.instance.data_dir import DataDir
 from tests.acceptance.client import FINAL_STATES, PortalApi
-from tests.acceptance.waiting import wait_until
 from tests.released.catalog import describe_catalog
 from tests.released.conftest import Release
 from tests.released.instance import Demo, temporary_demo
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -88,5 +88,9 @@ def test_paused_rollbacks_finish(release: Release, demo: Demo) -> None:
     assert demo.interrupted_rollback_ids
     for rollback_id in demo.interrupted_rollback_ids:
         operator.wait_for_rollback(rollback_id, "succeeded")
-    wait_until(lambda: all(group["state"] in FINAL_STATES for group in operator.list_all("/rollback-groups")))
+    wait_until(
+        lambda: all(group["state"] in FINAL_STATES for group in operator.list_all("/rollback-groups")),
+        timeout=120,
+        interval=0.05,
+    )
     demo.run_command("audit", "verify")  # fails unless the released and the new events form one intact hash chain

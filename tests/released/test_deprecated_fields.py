@@ -15,8 +15,9 @@ from apps.accounts.models import AccessReview, Person
 from apps.core.api.deprecated_names import OPENAPI_KEYWORD
 from apps.core.api.responses import ResponseSchema
 from apps.portal.api.root import api
-from tests.accounts.conftest import ada, make_api_client, team
+from tests.accounts.conftest import ada, team
 from tests.openapi import list_renamed_fields, omit_deprecated
+from tests.support.clients import make_api_client
 
 __all__ = ["ada", "team"]
 DOCUMENT = omit_deprecated(api.get_openapi_schema())

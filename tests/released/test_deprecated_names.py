@@ -18,7 +18,8 @@ from apps.portal.api.root import api
 from apps.portal.database import retention
 from apps.portal.http.deprecated_urls import API_PATHS, API_ROOT, DEPRECATED_SINCE, PAGE_PATHS, TO_STANDARD
 from rollback_portal import environment
-from tests.accounts.conftest import ada, make_api_client, team
+from tests.accounts.conftest import ada, team
+from tests.support.clients import make_api_client
 
 __all__ = ["ada", "team"]
 OPENAPI_PATHS = api.get_openapi_schema()["paths"]

@@ -11,8 +11,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.acceptance.waiting import wait_until
 from tests.runners.processes import RunnerProcess
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -97,4 +97,6 @@ def test_released_runner_and_cli_perform_a_rollback(release, demo, metadata, hos
     runner_body = {"name": "Second server", "environments": [f"{service}/production"]}
     new_runner = administrator.post("/runners", runner_body).expect_status(201)
     start_runner(new_runner["enrolment_token"])
-    wait_until(lambda: administrator.get(f"/runners/{new_runner['id']}").body["state"] == "online")
+    wait_until(
+        lambda: administrator.get(f"/runners/{new_runner['id']}").body["state"] == "online", timeout=120, interval=0.05
+    )

@@ -22,8 +22,8 @@ from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.client.releases import format_registration
 from rollback_portal.sdk.shared import runner_jobs
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 

@@ -26,11 +26,11 @@ from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk import ConnectionConfig, fingerprint_variables
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.releases.support.registration import get_commit, hosting
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["_every_release_has_a_plan", "eu", "hosting", "staging", "us"]
 
@@ -277,7 +277,7 @@ def test_release_that_passes_after_a_configuration_change_keeps_a_warning(eu, us
 def test_service_page_names_the_changed_variables(eu, ada):
     register(eu)
     register(eu, env_changes=[{"name": "API_URL=secret", "before": "old-secret", "after": "new-secret"}])
-    page = make_browser(ada).get(f"/services/{eu.service.slug}/", {"environment": "eu"}).content.decode()
+    page = sign_in(ada).get(f"/services/{eu.service.slug}/", {"environment": "eu"}).content.decode()
     assert "configuration change (API_URL)" in page
     assert eu.live.env_changes == [{"name": "API_URL"}]
 

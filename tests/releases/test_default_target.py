@@ -21,11 +21,11 @@ from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, r
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory
 from tests.releases.support.default_target import fail_verification
+from tests.support.clients import make_api_client, sign_in
 
 
 def deploy(environment, version, hours_ago, state="", **fields):
@@ -196,7 +196,7 @@ def test_cause_named_later_excludes_a_verified_release_until_corrected(productio
     assert get_default(production) == "v1"
     target_status = client.get(f"/api/v1/deployments/{verified.pk}").json()["target_status"]
     assert target_status == {"state": "incident_cause", "eligible": False, "reason": reason}
-    assert reason in make_browser(ivo).get("/services/portal/").content.decode()
+    assert reason in sign_in(ivo).get("/services/portal/").content.decode()
 
     assert client.post(url, {}, "application/json").status_code == 409
     assert get_default(production) == "v1"
@@ -225,7 +225,7 @@ def test_incident_is_named_only_with_internal_access_to_it(production, verified,
     query = {"service": "portal", "environment": "production", "version": "v2"}
 
     responses = [
-        make_browser(person).get("/services/portal/"),
+        sign_in(person).get("/services/portal/"),
         client.get("/api/v1/deployments"),
         client.get(f"/api/v1/deployments/{verified.pk}"),
         client.get("/api/v1/verification", query),
@@ -238,7 +238,7 @@ def test_incident_is_named_only_with_internal_access_to_it(production, verified,
 
 def test_cause_form_withdraws_the_suspect(production, verified, ivo):
     incident = incidents.identify(declare(production, 5), by=ivo, suspect=verified)
-    make_browser(ivo).post(f"{incident.get_absolute_url()}cause/", {"suspect": ""})
+    sign_in(ivo).post(f"{incident.get_absolute_url()}cause/", {"suspect": ""})
     assert get_default(production) == "v2"
 
 
@@ -329,6 +329,6 @@ def test_old_target_has_a_warning(production, ivo, days_old, later_count, warnin
 
     assert get_default(production) == "v0"
     assert select_default_target(list_targets(production)).staleness == warning
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     for path in ("/", "/services/", "/services/portal/") if warning else ():
         assert warning in browser.get(path).content.decode(), path

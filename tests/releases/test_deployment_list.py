@@ -11,8 +11,8 @@ from apps.deployments.models import Deployment, Environment
 from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT, export_deployments
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.support.clients import make_api_client
 
 TABLE = (
     "Release\tDate\tWho\tWorked\tSHA\n"

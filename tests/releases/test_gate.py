@@ -6,8 +6,8 @@ from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.models import Playbook
 from apps.readiness import deploy_gate
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import make_api_client
 
 
 def check_gate(environment: Environment, version: str = "v2") -> deploy_gate.GateResult:

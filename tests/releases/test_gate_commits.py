@@ -13,9 +13,9 @@ from apps.releases.tracking.live_release import mark_rolled_back, record_went_li
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import RunCli, run_cli
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.redeploy import cast_vote, request_redeploy
+from tests.support.clients import make_api_client
 
 __all__ = ["run_cli"]
 GOOD, BAD, FIX = "a1" * 20, "b2" * 20, "c3" * 20

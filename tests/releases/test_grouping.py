@@ -22,8 +22,8 @@ from apps.releases.identity.linking import link_pending_deployments
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.verdicts import get_release_verdicts
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.support.clients import make_api_client
 
 COMMIT, TWIN, OTHER = "abc1234" + "0" * 33, "abc1234" + "f" * 33, "d4" * 20
 DIGEST, OTHER_DIGEST = "sha256:" + "a" * 64, "sha256:" + "b" * 64

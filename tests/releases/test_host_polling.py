@@ -17,7 +17,6 @@ from apps.releases.tracking import host, host_polling, live_sync
 from apps.releases.tracking.live_status import get_live_status
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from rollback_portal.simulators import Simulators
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.releases.support.live_release import (
@@ -27,6 +26,7 @@ from tests.releases.support.live_release import (
     hosted_environment,
     poll_host,
 )
+from tests.support.clients import make_api_client
 
 __all__ = ["hosted_environment"]
 

@@ -24,8 +24,8 @@ from apps.releases.tracking.live_sync import apply_host_report, is_report_unchan
 from apps.timeline.models import Event
 from rollback_portal.sdk.runners import ComposeFeature
 from rollback_portal.sdk.shared import runner_jobs
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 

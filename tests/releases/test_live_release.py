@@ -22,7 +22,6 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 from rollback_portal.simulators import Simulators
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import redirect_connection
 from tests.releases.support.live_release import (
@@ -32,6 +31,7 @@ from tests.releases.support.live_release import (
     hosted_environment,
     poll_host,
 )
+from tests.support.clients import make_api_client
 
 __all__ = ["hosted_environment"]
 

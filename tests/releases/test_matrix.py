@@ -18,9 +18,9 @@ from apps.releases.tracking import live_release
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.metrics.history_builder import HistoryBuilder
+from tests.support.clients import make_api_client, sign_in
 
 
 def deploy(environment: Environment, number: int, **fields: Any) -> Deployment:
@@ -55,7 +55,7 @@ def get_states(person: Person) -> dict[str, list[str]]:
 
 
 def follow_offer(person: Person, environment: Environment) -> tuple[str, dict[str, str]]:
-    url = urlsplit(make_browser(person).get(f"/rollbacks/environments/{environment.pk}/")["Location"])
+    url = urlsplit(sign_in(person).get(f"/rollbacks/environments/{environment.pk}/")["Location"])
     return url.path, {name: values[0] for name, values in parse_qs(url.query).items()}
 
 
@@ -102,7 +102,7 @@ def test_matrix_is_bounded_and_keeps_an_old_live_release(regions: Any, django_as
 
 @pytest.mark.parametrize(("age_seconds", "is_current"), [(0, True), (31, False)])
 def test_page_and_api_report_stale_facts(regions: Any, ivo: Person, age_seconds: int, is_current: bool) -> None:
-    browser, api_client = make_browser(ivo), make_api_client(ivo)
+    browser, api_client = sign_in(ivo), make_api_client(ivo)
     Environment.objects.update(live_source="host", live_seen_at=timezone.now() - timedelta(seconds=age_seconds))
 
     for path in ("", "matrix/", "now/"):
@@ -117,7 +117,7 @@ def test_user_limited_to_one_environment_learns_nothing_about_the_other(regions:
     role = changes.create_role(mavericks, by=SYSTEM, name="Guest")
     changes.set_grant(role, us, permission_codes=["see", "see_internal"], by=SYSTEM)
     guest = PersonFactory(organisation=mavericks, roles=["guest"])
-    browser, api_client = make_browser(guest), make_api_client(guest, "read")
+    browser, api_client = sign_in(guest), make_api_client(guest, "read")
 
     assert get_states(guest) == {"us": ["live", "previously_deployed"]}
     for path in ("/", "/services/portal/", "/services/portal/now/", "/services/portal/matrix/"):
@@ -134,7 +134,7 @@ def test_warning_is_shown_until_the_release_is_replaced(regions: Any, ivo: Perso
     history.target = eu.deployments.get(commit="01" * 20)
     incident = history.incident(timezone.now(), lasted=None)
     run = history.rollback(incident)
-    browser, api_client, offer_url = make_browser(ivo), make_api_client(ivo), f"/rollbacks/environments/{us.pk}/"
+    browser, api_client, offer_url = sign_in(ivo), make_api_client(ivo), f"/rollbacks/environments/{us.pk}/"
     paths = ["/", "/services/portal/", incident.get_absolute_url(), f"/rollbacks/{run.pk}/still-running/"]
 
     assert [offer_url in browser.get(path).content.decode() for path in paths] == [True] * 4
@@ -153,6 +153,6 @@ def test_offer_prefills_a_new_incident_once_the_original_is_resolved(regions: An
 
     path, query = follow_offer(ivo, us)
 
-    submission = make_browser(ivo).get(path, query).context["submission"]
+    submission = sign_in(ivo).get(path, query).context["submission"]
     assert submission.declares_incident
     assert submission.incident.environment == us

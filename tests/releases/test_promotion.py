@@ -10,11 +10,11 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import archiving, lifecycle
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.reverification import verify_again
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
 from tests.releases.support.gate_names import ask
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, create_scoped_user, eu, staging, us
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "us"]
 FIGURES = "12 of 120 requests failed."
@@ -176,7 +176,7 @@ def test_rule_can_be_set_on_creation(staging, ada):
 
 
 def test_form_sets_keeps_and_removes_the_rule(eu, staging, ada):
-    client = make_browser(ada)
+    client = sign_in(ada)
     url = reverse("deployments:change_environment", args=["portal", "eu"])
     assert "Require verification in" in client.get(url).text
     for data, expected in (

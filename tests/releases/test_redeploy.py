@@ -19,11 +19,11 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.html import compact_html
 from tests.releases.support.redeploy import CAUSE, cast_vote, request_redeploy
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture(autouse=True)
@@ -106,13 +106,13 @@ def test_requester_can_withdraw_an_open_request_so_that_a_colleague_submits_it(
     pinned: Environment, ivo: Person, tess: Person
 ) -> None:
     url = f"/approvals/{request_redeploy(pinned, ivo).pk}/retraction/"
-    assert make_browser(tess).post(url).status_code == 403
-    assert make_browser(ivo).post(url).status_code == 302
+    assert sign_in(tess).post(url).status_code == 403
+    assert sign_in(ivo).post(url).status_code == 302
     assert not gate_passes(pinned)
 
     replacement = request_redeploy(pinned, PersonFactory(organisation=ivo.organisation, roles=["admin"]))
     cast_vote(replacement, tess)
-    assert make_browser(replacement.requester).post(f"/approvals/{replacement.pk}/retraction/").status_code == 409
+    assert sign_in(replacement.requester).post(f"/approvals/{replacement.pk}/retraction/").status_code == 409
     assert gate_passes(pinned)
 
 
@@ -204,15 +204,15 @@ def test_other_tenants_environment_returns_404(pinned: Environment, mallory: Per
     missing = make_api_client(mallory).get("/api/v1/services/nothing/environments/nowhere/redeployments")
     assert (foreign.status_code, foreign.content) == (missing.status_code, missing.content)
     assert foreign.status_code == 404
-    assert make_browser(mallory).get(f"/services/portal/{pinned.name}/redeployments/").status_code == 404
+    assert sign_in(mallory).get(f"/services/portal/{pinned.name}/redeployments/").status_code == 404
 
 
 def test_redeployment_is_requested_by_form(pinned: Environment, ivo: Person, tess: Person) -> None:
-    client = make_browser(ivo)
+    client = sign_in(ivo)
     page = f"/services/portal/{pinned.name}/redeployments/"
     assert page in client.get("/services/portal/").content.decode()
     assert client.post(page, {"version": "v3", "root_cause": "", "evidence": "x"}).status_code == 422
     assert client.post(page, {"version": "v3", **CAUSE}).status_code == 302
-    html = compact_html(make_browser(tess).get(page))
+    html = compact_html(sign_in(tess).get(page))
     assert CAUSE["root_cause"] in html
     assert "Review request" in html

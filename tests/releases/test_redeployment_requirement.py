@@ -15,15 +15,14 @@ from apps.releases.overview import summarize_environments
 from apps.releases.tracking import get_active_pin
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
 from tests.releases.support.builds import COMMIT, FIRST, deploy, deploy_old, roll_back
 from tests.releases.support.redeploy import CAUSE, cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["_every_release_has_a_plan"]
 

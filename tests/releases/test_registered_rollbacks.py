@@ -7,11 +7,11 @@ from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.gate_names import ask
 from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
 from tests.releases.support.release_verdicts import _every_release_has_a_plan
+from tests.support.clients import make_api_client
 
 __all__ = ["_every_release_has_a_plan", "hosting"]
 

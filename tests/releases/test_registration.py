@@ -19,8 +19,8 @@ from apps.releases.views.service_page import get_traffic_split
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["hosting"]
 
@@ -317,7 +317,7 @@ def test_selecting_an_unregistered_release_fills_in_its_version(hosting, ivo, mo
     monkeypatch.setattr("apps.releases.views.services.fetch_host_report", hosting.build_report)
     hosting.style = "compose"
     hosting.deploy("v1.0.0")
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     url = f"/services/{hosting.environment.service.slug}/{hosting.environment.name}/deployments/new/"
     query = html.unescape(re.search(r'href="(\?reference=[^"]*)"', browser.get(url).text)[1])
     assert browser.get(url + query).context["form"]["version"].value() == "v1.0.0"

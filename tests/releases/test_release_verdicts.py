@@ -12,7 +12,6 @@ from apps.releases.overview import get_production_environments, summarize_enviro
 from apps.releases.targets.candidates import list_targets, resolve_target
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.redeploy import cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import (
@@ -24,6 +23,7 @@ from tests.releases.support.release_verdicts import (
     tess,
     us,
 )
+from tests.support.clients import make_api_client
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 

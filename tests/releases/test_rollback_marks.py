@@ -17,8 +17,8 @@ from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease, ProductionPin
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import make_api_client, sign_in
 
 
 @dataclass
@@ -242,7 +242,7 @@ def test_hold_names_the_release_that_it_keeps_live(host, ada, is_switch_pending,
 
     environment = make_api_client(ada).get("/api/v1/services/portal").json()["environments"][0]
     assert (environment["pinned"]["version"], environment["held"]["version"]) == (held_version, "v97.0")
-    page = make_browser(ada).get(reverse("releases:service", args=["portal"]))
+    page = sign_in(ada).get(reverse("releases:service", args=["portal"]))
     assert f"{held_version} stays live" in page.text
 
 
@@ -250,6 +250,6 @@ def test_hold_without_a_rollback_is_not_described_as_one(host, ada):
     host.report("a", pin=ProductionPin("a", timezone.now()))
 
     assert "was pinned to v97.0" in get_pin_block_reason(host.environment, "v98.0")
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     assert "Pinned to v97.0" in browser.get(reverse("freezes:list")).text
     assert "was pinned to v97.0" in browser.get(reverse("releases:redeployments", args=["portal", "production"])).text

@@ -18,7 +18,6 @@ from apps.releases.targets.identifiers import get_by_identifier
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
@@ -33,6 +32,7 @@ from tests.releases.support.release_verdicts import (
     tess,
     us,
 )
+from tests.support.clients import make_api_client
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 SIMILAR = [

@@ -18,10 +18,10 @@ from apps.releases.tracking.live_release import record_went_live, set_live
 from apps.releases.tracking.traffic import get_traffic_slots
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
 from tests.providers.factories import ConnectionFactory, redirect_connection
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture(autouse=True)
@@ -212,7 +212,7 @@ def test_page_shows_release_served_by_host_over_registered_one(hosted_environmen
     DeploymentFactory(environment=hosted_environment, reference="dpl_other", version="v9")
     host = probe_targets(hosted_environment)
     hosted_environment.refresh_from_db()
-    page = compact_html(make_browser(ivo).get("/services/portal/"))
+    page = compact_html(sign_in(ivo).get("/services/portal/"))
 
     assert hosted_environment.live.reference == host.live.reference
     assert f"<b data-live>{hosted_environment.live.version}</b>" in page
@@ -227,7 +227,7 @@ def test_blue_and_green_are_shown_with_traffic_shares(
     canary = next(reference for reference in host.deployments if reference != old.reference)
     DeploymentFactory(environment=hosted_environment, reference=canary, version="v-new")
     record_went_live(hosted_environment, old, by=SYSTEM, pinned=False)
-    page = compact_html(make_browser(ivo).get("/services/portal/"))
+    page = compact_html(sign_in(ivo).get("/services/portal/"))
     assert "Blue: <b>v-old</b> 100% of traffic" in page
     assert "Green: <b>v-new</b> 0% (standby)" in page
 
@@ -277,7 +277,7 @@ def test_stale_host_response_is_not_a_mismatch(hosted_environment: Environment, 
 
     record_went_live(hosted_environment, release, by=SYSTEM, pinned=True)
 
-    assert "Could not confirm the live release" not in make_browser(ivo).get("/services/portal/").content.decode()
+    assert "Could not confirm the live release" not in sign_in(ivo).get("/services/portal/").content.decode()
 
 
 def test_failed_probe_keeps_usability(hosted_environment: Environment, simulators: Simulators) -> None:

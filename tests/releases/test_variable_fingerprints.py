@@ -12,9 +12,9 @@ from apps.releases.tracking import host, variable_fingerprints
 from apps.releases.tracking.variable_fingerprints import sync_variables
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory
-from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client
 
 # The three newest deployments in the Vercel simulator's seed. Only LIVE changed a variable, SHARE_SIGNING_KEY_ID.
 LIVE, BEFORE, OLDER = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"

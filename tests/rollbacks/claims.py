@@ -15,7 +15,7 @@ from apps.accounts.models import Person
 from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import consume_events
 from rollback_portal.simulators import Simulators
-from tests.playbooks.conftest import api_client_for
+from tests.support.clients import make_api_client, sign_in
 
 PROVIDERS = ("vercel", "github", "launchdarkly", "http", "neon", "supabase", "convex")
 SWITCHES = {"vercel.rollback", "vercel.alias", "github.update_ref", "convex.dispatch"}
@@ -63,12 +63,6 @@ class Journal:
         return {kind for kind, is_present in is_kind_present.items() if is_present} | self.manual_effects
 
 
-def client_for(person: Person) -> Client:
-    client = Client()
-    client.force_login(person.user)
-    return client
-
-
 def read_text(client: Client, url: str) -> str:
     """Return the text of a page's main element."""
     response = client.get(url)
@@ -78,7 +72,7 @@ def read_text(client: Client, url: str) -> str:
 
 
 def read_pages_before_approval(rollback: Rollback) -> dict[str, str]:
-    client = client_for(rollback.requester)
+    client = sign_in(rollback.requester, force=True)
     query = {"incident": rollback.incident_id, "kind": rollback.kind}
     query |= {"playbook": rollback.revision.playbook.slug, "target": rollback.target_id}
     query |= {f"input-{name}": value for name, value in rollback.inputs.items() if isinstance(value, str)}
@@ -94,14 +88,14 @@ def assert_claims_match_journal(
     """Check the API, the run's pages, the incident with its timeline, and the stakeholders' page."""
     consume_events()
     kinds = journal.get_effect_kinds()
-    client = client_for(rollback.requester)
+    client = sign_in(rollback.requester, force=True)
     pages = {
         **earlier_pages,
         "result": read_text(client, rollback.get_absolute_url()),
         "incident": read_text(client, rollback.incident.get_absolute_url()),
     }
-    status = read_text(client_for(stakeholder), rollback.incident.status_url)
-    run = api_client_for(rollback.requester).get(f"/api/v1/rollbacks/{rollback.pk}").json()
+    status = read_text(sign_in(stakeholder, force=True), rollback.incident.status_url)
+    run = make_api_client(rollback.requester).get(f"/api/v1/rollbacks/{rollback.pk}").json()
 
     assert {effect["kind"] for effect in run["planned_effects"]} - {"other"} == kinds
     assert {effect["outcome"] for effect in run["effect_results"]} <= {"done", "unverified"}

@@ -6,8 +6,8 @@ from typing import Any
 
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import make_api_client
 
 
 def post_expecting_conflict(person: Any, rollback: Rollback, endpoint: str, **body: str) -> dict[str, Any]:

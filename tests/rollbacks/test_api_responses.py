@@ -10,10 +10,10 @@ import pytest
 from apps.accounts.models import Person
 from apps.portal.api.root import api
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.fleet import Fleet
+from tests.support.clients import make_api_client
 
 
 def call(person: Person, method: str, route: str, body: Any = None, query: str = "", **path_params: Any) -> Any:

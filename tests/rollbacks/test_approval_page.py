@@ -16,10 +16,10 @@ from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client, sign_in
 
 LOSSY_PLAYBOOK = """
 version: 1

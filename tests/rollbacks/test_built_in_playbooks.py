@@ -47,11 +47,11 @@ from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
 from tests.db_cleanup import delete_all_rows
 from tests.db_triggers import constraints_disabled
-from tests.playbooks.conftest import api_client_for
 from tests.playbooks.support.shipped import load_shipped
 from tests.rollbacks.claims import Journal, assert_claims_match_journal, read_pages_before_approval
 from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version
 from tests.rollbacks.time_travel import backdate_rows, backdate_run
+from tests.support.clients import make_api_client
 
 FOLLOW_UP_DURATION = timedelta(minutes=15)
 TEAMS_BY_SLUG = {team.slug: team for team in TEAMS}
@@ -263,7 +263,7 @@ def staging(world: Simulators, db: None, fast_engine: None) -> Environment:
 def start_chaos_drill(staging: Environment, leader: Person) -> Drill:
     """Start the demo's drill through the API."""
     body = {"playbook": "pulse-chaos-drill", "environment": str(staging.pk)}
-    response = api_client_for(leader).post("/api/v1/drills/start", body, content_type="application/json")
+    response = make_api_client(leader).post("/api/v1/drills/start", body, content_type="application/json")
     assert response.status_code == 201, response.content
     return Drill.objects.get(pk=response.json()["id"])
 

@@ -15,12 +15,12 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.status_pages.updates.fact_check import list_data_losses
 from rollback_portal.client.watching import run_lines
-from tests.accounts.conftest import sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import CACHE, DEPLOY, FAILING_CHECK, FLAG_NAMES, FLAGS, HEADER, logged_loss, start
 from tests.rollbacks.support.operator_actions import unverifiable_rollback  # noqa: F401 - a fixture
+from tests.support.clients import sign_in
 
 MANUAL = "  - {name: Load dump, human: Load it., risk: destructive, losses: [Recent orders]}\n"
 

@@ -18,12 +18,12 @@ from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.groups.proposals import MemberRequest
-from tests.deployments.conftest import make_browser
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.fleet import Fleet, get_member, get_states
 from tests.rollbacks.support.release_targets import deploy_in_eu
+from tests.support.clients import sign_in
 
 
 @pytest.mark.parametrize("outcome", ["marked as known bad", "rolled back"])
@@ -34,7 +34,7 @@ def test_plan_cannot_be_approved_once_its_target_has_a_verdict(scenario: Scenari
     else:
         mark_unfit(in_eu, by=scenario.rae, reason="Corrupts invoices")
 
-    page = make_browser(scenario.ava).get(reverse("rollbacks:detail", args=[rollback.pk])).content.decode()
+    page = sign_in(scenario.ava).get(reverse("rollbacks:detail", args=[rollback.pk])).content.decode()
     assert (f"was {outcome} after planning" in page, "data-approve" in page) == (True, False)
     with pytest.raises(StaleRequestError, match=outcome):
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.ava)
@@ -78,7 +78,7 @@ def test_later_stage_is_cancelled_if_its_target_is_named_as_a_cause(fleet: Fleet
 def test_verdict_blocks_a_groups_approval_and_its_later_stage(fleet: Fleet) -> None:
     group, target = fleet.propose([fleet.web], [fleet.eu]), Deployment.objects.get(reference="dpl_us1")
     mark_unfit(target, by=fleet.rae, reason="Corrupts invoices")
-    assert b"known bad after planning" in make_browser(fleet.ava).get(group.get_absolute_url()).content
+    assert b"known bad after planning" in sign_in(fleet.ava).get(group.get_absolute_url()).content
     with pytest.raises(StaleRequestError):
         fleet.vote(group, fleet.ava)
 
@@ -122,6 +122,6 @@ def test_merge_waits_for_a_group_and_keeps_its_result(fleet: Fleet) -> None:
     survivor = Incident.objects.with_related().get(pk=survivor.pk)
     assert scope.get_environments(survivor) == [fleet.us, fleet.eu, fleet.web]
     assert [status.state for status in list_statuses(survivor)] == ["partial_outage", "recovering", "recovering"]
-    browser = make_browser(fleet.rae)
+    browser = sign_in(fleet.rae)
     assert group.get_absolute_url() in browser.get(survivor.get_absolute_url()).content.decode()
     assert browser.get(group.get_absolute_url()).status_code == 200

@@ -4,10 +4,9 @@ from django.urls import reverse
 
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
-from tests.accounts.conftest import sign_in
-from tests.playbooks.conftest import api_client_for
 from tests.rollbacks.claims import read_text
 from tests.rollbacks.support.flags import FLAGS_ONLY
+from tests.support.clients import make_api_client, sign_in
 
 FLAGS_SUMMARY = "Turn off new-share-links and share-signing-v2"
 MANUAL_ONLY = """
@@ -30,7 +29,7 @@ def test_flag_change_is_offered_planned_and_reported_without_a_target(scenario):
     assert "v2.30.4" not in proposal
 
     run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
-    body = api_client_for(scenario.rae).get(f"/api/v1/rollbacks/{run.pk}").json()
+    body = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{run.pk}").json()
     assert body["planned_effects"] == [{"kind": "flags", "summary": FLAGS_SUMMARY}]
     assert [effect["outcome"] for effect in body["effect_results"]] == ["done"]
     assert body["target"]["version"] == "v2.31.0"

@@ -20,8 +20,8 @@ from apps.timeline.anchors import writer
 from apps.web.search.query import parse_query
 from apps.web.search.registry import ResultKind, search
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
-from tests.instance.watching import eventually
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, _create_scenario_objects
+from tests.support.waiting import wait_until
 
 OUTAGE_SECONDS = 1.0  # shorter than the pool's timeout, so no caller sees an error
 
@@ -168,7 +168,7 @@ def test_cancelled_rollback_does_not_run_after_failover_to_older_copy(
             "-cSELECT fence FROM rollbacks_rollback",
             "portal",
         )
-        eventually(lambda: int(server.run(*fence_query)) > 0, description="the worker's claim")
+        wait_until(lambda: int(server.run(*fence_query)) > 0, description="the worker's claim")
 
     assert Freeze.objects.active().count() == 1
     assert not Attempt.objects.exists()
@@ -181,6 +181,6 @@ def test_restart_of_same_cluster_does_not_freeze_rollbacks(
     with running_poll(monkeypatch):
         switch_to(server, cluster)
         rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-        eventually(lambda: state_of(rollback) == "succeeded", description="the rollback")
+        wait_until(lambda: state_of(rollback) == "succeeded", description="the rollback")
 
     assert not Freeze.objects.exists()

@@ -13,12 +13,12 @@ from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from rollback_portal.client.watching import run_lines
-from tests.accounts.conftest import sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.faulty_runs import FAULTS, cancel, publish_playbook, run_into_fault
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.step_approvals import vote
+from tests.support.clients import sign_in
 
 # Per fault: the summary's kind, the cause's category and status, the number of attempts and the effect of the step.
 RETRIED = {

@@ -17,10 +17,10 @@ from apps.rollbacks.blocked_runs import describe_lift_effects
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.two_person_rule import create_twin_environment, propose_in
+from tests.support.clients import sign_in
 
 FROZEN_MESSAGE = "targets resources used by portal production, and portal production is frozen."
 

@@ -28,13 +28,13 @@ from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import make_api_client, sign_in
 
 ROOT = Path(__file__).parents[2]
 MAX_QUERIES = 32

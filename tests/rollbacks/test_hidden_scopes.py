@@ -21,10 +21,10 @@ from apps.rollbacks.checklists import open_checklist
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import get_member
+from tests.support.clients import make_api_client, sign_in
 
 READ = ["see", "see_internal"]
 

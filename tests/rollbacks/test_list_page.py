@@ -2,7 +2,7 @@
 
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.freezes.lifting import request_lift
-from tests.accounts.conftest import sign_in
+from tests.support.clients import sign_in
 
 
 def test_rollback_is_listed_once_and_marked_for_its_approvers(scenario):

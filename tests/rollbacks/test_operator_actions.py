@@ -25,11 +25,11 @@ from apps.rollbacks.outcomes.step_outcomes import InFlightRequest, OutcomeSummar
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.errors import raises_code
 from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 from tests.rollbacks.support.operator_actions import unverifiable_rollback
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["unverifiable_rollback"]
 

@@ -22,13 +22,13 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.timeline import MAX_ENTRIES, list_run_entries
 from apps.rollbacks.views import run_page
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.db_triggers import triggers_disabled
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, run_to_gate
+from tests.support.clients import sign_in
 
 MAX_QUERIES = 43
 

@@ -11,10 +11,10 @@ from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.two_person_rule import get_production_connection
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

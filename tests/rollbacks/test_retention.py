@@ -23,9 +23,9 @@ from apps.providers.models import Delivery, Receipt
 from apps.rollbacks import lifecycle
 from apps.rollbacks.lease.call_log import LogLine
 from apps.rollbacks.models import RowCount
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import make_api_client, sign_in
 
 PAST_RETENTION = timedelta(days=500)
 

@@ -13,9 +13,9 @@ from apps.checklists.models import Checklist
 from apps.core.clock import database_now
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.support.run_follow_up import FAILING_PLAYBOOK, RECOVERY_PLAYBOOK
+from tests.support.clients import make_api_client, sign_in
 
 NO_APPROVAL_AT_P1_PLAYBOOK = """
 version: 1

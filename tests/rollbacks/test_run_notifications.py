@@ -19,10 +19,10 @@ from apps.notifications.models import Notification
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.timeline.consumers import consume_events
-from tests.accounts.conftest import sign_in
 from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import sign_in
 
 MAINTENANCE_PLAYBOOK = """
 version: 1

@@ -14,10 +14,10 @@ from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import make_api_client, sign_in
 
 LOSS = "Orders of today are gone."
 NO_APPROVAL_PLAYBOOK = ONLY_HOSTING.replace("[founder, client-success-lead]", "[]").replace(

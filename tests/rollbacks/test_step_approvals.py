@@ -20,7 +20,6 @@ from apps.rollbacks.engine import loop, step_approvals
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
 from apps.rollbacks.models import Attempt, Rollback, Step
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
 from tests.errors import raises_code
@@ -35,6 +34,7 @@ from tests.rollbacks.support.step_approvals import (
     run_to_gate,
     vote,
 )
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

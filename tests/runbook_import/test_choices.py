@@ -18,8 +18,8 @@ from apps.runbook_import import lifecycle, stored_drafts
 from apps.runbook_import.views.outline_tab import MAX_ROLE_SELECTS
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import ServiceFactory
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.runbook_import.laundry import CONSOLE, CONSOLE_STEP, HELM, HELM_STEP, NOTES, RUNBOOK, WORKERS
+from tests.support.clients import make_api_client, sign_in
 
 WORKERS_QUESTION = f"section-{WORKERS}"
 
@@ -31,15 +31,15 @@ def document(rae: Person) -> Document:
 
 def post_choices(person: Person, document: Document, **body: Any) -> Any:
     url = f"/api/v1/playbooks/documents/{document.pk}/choices"
-    return api_client_for(person).post(url, body, content_type="application/json")
+    return make_api_client(person).post(url, body, content_type="application/json")
 
 
 def get_page(person: Person, document: Document, **query: Any) -> Any:
-    return browser_for(person).get(f"/playbooks/documents/{document.pk}/", query)
+    return sign_in(person, force=True).get(f"/playbooks/documents/{document.pk}/", query)
 
 
 def post_form(person: Person, document: Document, data: dict[str, Any], path: str = "choices/", **kwargs: Any) -> Any:
-    return browser_for(person).post(f"/playbooks/documents/{document.pk}/{path}", data, **kwargs)
+    return sign_in(person, force=True).post(f"/playbooks/documents/{document.pk}/{path}", data, **kwargs)
 
 
 def get_revisions(document: Document) -> dict[int, Revision]:
@@ -56,7 +56,7 @@ def edit(revision: Revision, person: Person) -> Revision:
 
 def test_api_returns_questions_and_applies_answers(rae, document):
     ServiceFactory(organisation=rae.organisation, slug="laundry")
-    body = api_client_for(rae).get(f"/api/v1/playbooks/documents/{document.pk}").json()
+    body = make_api_client(rae).get(f"/api/v1/playbooks/documents/{document.pk}").json()
     assert [(question["id"], question["default"], question["answer"]) for question in body["questions"]] == [
         ("service", "*", None),
         (WORKERS_QUESTION, "background", None),
@@ -212,7 +212,7 @@ def test_queries_do_not_grow_with_the_number_of_drafts(rae, document):
     text = "# Shop\n" + "".join(f"## Service {n} rollback\n1. `helm rollback s{n}`\n" for n in range(8))
     larger = lifecycle.create_from_upload(rae.organisation, by=rae, data=text.encode())
     assert larger.revisions.count() == 8
-    client, counts = browser_for(rae), []
+    client, counts = sign_in(rae, force=True), []
     for imported in (document, document, larger):  # the first request also fills caches
         with CaptureQueriesContext(connection) as queries:
             client.get(f"/playbooks/documents/{imported.pk}/", {"tab": "playbooks"})

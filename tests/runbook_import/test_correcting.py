@@ -12,7 +12,7 @@ from apps.playbooks.lifecycle import revise
 from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Document, Revision
 from apps.runbook_import import lifecycle, stored_drafts
-from tests.playbooks.conftest import api_client_for, browser_for
+from tests.support.clients import make_api_client, sign_in
 
 # Corrections refer to line numbers: the rollback steps are lines 5 to 7, and the “Data” heading is line 9.
 TEXT = b"""# Shop rollback
@@ -55,7 +55,7 @@ def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
     draft = Revision.objects.get(document=document)
     assert "use:" not in draft.content
     url = f"/playbooks/documents/{document.pk}/"
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert 'value="5 cache.flush"' in client.get(f"{url}?tab=playbooks").content.decode()
     # Accept the suggested automation for line 5. The value is "<line> <correction>".
     unconfirmed = client.post(f"{url}corrections/", {"correction": "5 cache.flush"})
@@ -98,7 +98,7 @@ RELEASED_CONVERSIONS = [
 def test_api_converts_steps_as_released_versions_did(rae, key, instruction, parameters):
     text = f"# Shop rollback\n\n1. Close the till\n2. {instruction}\n"
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text.encode())
-    response = api_client_for(rae).post(
+    response = make_api_client(rae).post(
         f"/api/v1/playbooks/documents/{document.pk}/corrections",
         {"line": 4, "wish": key},
         content_type="application/json",
@@ -120,8 +120,8 @@ def test_covered_step_is_shown_and_can_be_kept(rae):
     lifecycle.correct(document, by=rae, line=3, correction="code.revert_pull_request")
     assert len(parse(Revision.objects.get(document=document).content).steps) == 2
     url = f"/playbooks/documents/{document.pk}/"
-    assert 'value="4 person"' in browser_for(rae).get(f"{url}?tab=playbooks").content.decode()
-    browser_for(rae).post(f"{url}corrections/", {"correction": "4 person"})
+    assert 'value="4 person"' in sign_in(rae, force=True).get(f"{url}?tab=playbooks").content.decode()
+    sign_in(rae, force=True).post(f"{url}corrections/", {"correction": "4 person"})
     assert parse(Revision.objects.get(document=document).content).steps[2].instructions == "Run `git push`"
 
 
@@ -129,8 +129,8 @@ def test_restoring_step_is_chosen_on_the_page(rae):
     text = b"# Database restore\n\n1. Rewind to 02:00\n2. Open the shop\n"
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text)
     url = f"/playbooks/documents/{document.pk}/"
-    assert 'value="restore_step-1=3"' in browser_for(rae).get(url).content.decode()
-    assert browser_for(rae).post(f"{url}choices/", {"answers": "restore_step-1=3"}).status_code == 302
+    assert 'value="restore_step-1=3"' in sign_in(rae, force=True).get(url).content.decode()
+    assert sign_in(rae, force=True).post(f"{url}choices/", {"answers": "restore_step-1=3"}).status_code == 302
     assert [step.restores_database for step in parse(Revision.objects.get(document=document).content).steps] == [
         True,
         False,
@@ -166,14 +166,14 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
     # The form expects "<line> <correction>". No block starts at line 8, and line 7 has no command to replace.
     for correction in ("", "7", "x step", "99999999 step", "7 step step", "8 step", "7 cache.flush"):
         assert (
-            browser_for(rae)
+            sign_in(rae, force=True)
             .post(f"/playbooks/documents/{document.pk}/corrections/", {"correction": correction})
             .status_code
             == 422
         )
     # Another organisation cannot see the document, while an editor can correct it.
     assert (
-        api_client_for(mallory)
+        make_api_client(mallory)
         .post(
             f"/api/v1/playbooks/documents/{document.pk}/corrections",
             {"line": 7, "wish": "out"},
@@ -182,7 +182,7 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
         .status_code
         == 404
     )
-    response = api_client_for(rae).post(
+    response = make_api_client(rae).post(
         f"/api/v1/playbooks/documents/{document.pk}/corrections",
         {"line": 7, "wish": "out"},
         content_type="application/json",
@@ -216,7 +216,7 @@ def test_same_title_creates_new_playbook_unless_document_is_an_update(rae):
 def test_legacy_import_is_viewable_but_rejects_corrections(rae, document):
     del document.import_report["drafts"]  # older versions did not store this key
     document.save()
-    html = browser_for(rae).get(f"/playbooks/documents/{document.pk}/").content.decode()
+    html = sign_in(rae, force=True).get(f"/playbooks/documents/{document.pk}/").content.decode()
     assert "imported by an older version" in html
     assert "Delete the keys of the cache" in html
     with pytest.raises(ApplicationError, match="import it again"):

@@ -10,8 +10,8 @@ from apps.runbook_import import lifecycle
 from apps.runbook_import.lifecycle import ChoiceChanges
 from apps.runbook_import.outline.choices import IN_ORDER, QuestionKind
 from apps.runbook_import.outline.roles import Role
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.runbook_import.support.outline import HELM, UNDO, get_question, read
+from tests.support.clients import make_api_client, sign_in
 
 WIPE = "kubectl delete namespace shop"
 FENCED = f"```sh\n{WIPE}\n```"
@@ -75,10 +75,10 @@ def test_answer_about_alternatives_counts_only_for_exactly_the_same_sections(ext
 def test_section_is_left_out_or_separated_in_the_question(rae, text, role, wipes):
     document = upload(rae, text)
     url = f"/playbooks/documents/{document.pk}/"
-    page = browser_for(rae).get(url)
+    page = sign_in(rae, force=True).get(url)
     assert f'name="role-{LAST_RESORT_LINE}" value="{role}"'.encode() in page.content
     assert QuestionKind.JOINED_SECTIONS not in page.context["default_answers"]
-    browser_for(rae).post(f"{url}choices/", {f"role-{LAST_RESORT_LINE}": role})
+    sign_in(rae, force=True).post(f"{url}choices/", {f"role-{LAST_RESORT_LINE}": role})
     document.refresh_from_db()
     drafts = ["\n".join(step.markdown for step in draft.steps) for draft in lifecycle.get_outline(document).drafts]
     assert [WIPE in draft for draft in drafts] == wipes
@@ -124,9 +124,9 @@ def test_page_shows_the_warning_and_the_api_comment_justifies_it(rae):
     revision = upload(rae, NUMBERED).revisions.get()
     path = f"/playbooks/{revision.playbook.slug}/revisions/1"
     [warning] = list_warnings(revision)
-    form = browser_for(rae).get(f"{path}/").context["form"]
+    form = sign_in(rae, force=True).get(f"{path}/").context["form"]
     assert (warning in form.open_findings, form["comment"].value()) == (True, "")
-    response = api_client_for(rae).post(f"/api/v1{path}/publication", {"comment": "Both run."}, "application/json")
+    response = make_api_client(rae).post(f"/api/v1{path}/publication", {"comment": "Both run."}, "application/json")
     assert response.status_code in (201, 202)
     revision.refresh_from_db()
     assert {reason["code"]: reason["reason"] for reason in revision.reasons}[warning.code] == "Both run."

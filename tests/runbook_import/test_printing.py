@@ -16,10 +16,10 @@ from apps.runbook_import.importer import import_document
 from apps.runbook_import.line_report import LineOutcome
 from apps.runbook_import.outline.choices import IN_ORDER, Choices, QuestionKind
 from apps.runbook_import.text.source import UnreadableDocumentError
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.shipped import load_shipped
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOKS = {playbook.definition.slug: playbook.text for playbook in load_shipped()}
 PLAYBOOKS["all-fields"] = FULL_PLAYBOOK
@@ -130,7 +130,7 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     """Rae edits playbooks; Sam is a stakeholder (403), and Mallory belongs to another organisation (404)."""
     revision = RevisionFactory(organisation=mavericks, published=True)
     url = "/api/v1/playbooks/portal-release-rollback/revisions/1"
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     # The API negotiates the format, and the Markdown export can be imported again.
     markdown_response = client.get(url, headers={"Accept": "text/markdown"})
     assert markdown_response["Content-Type"] == "text/markdown; charset=utf-8"
@@ -145,12 +145,15 @@ def test_revision_exports_as_markdown_and_yaml(mavericks, rae, sam, mallory):
     assert client.get(url, headers={"Accept": "*/*"}).json()["number"] == 1
     # The pages offer the same downloads, plus a print view.
     page_url = "/playbooks/portal-release-rollback/revisions/1"
-    assert browser_for(rae).get(f"{page_url}/playbook.md").content == markdown_response.content
-    assert browser_for(rae).get(f"{page_url}/playbook.yaml").content.decode() == MINIMAL_PLAYBOOK
-    html = browser_for(rae).get(f"{page_url}/print/").content.decode()
+    assert sign_in(rae, force=True).get(f"{page_url}/playbook.md").content == markdown_response.content
+    assert sign_in(rae, force=True).get(f"{page_url}/playbook.yaml").content.decode() == MINIMAL_PLAYBOOK
+    html = sign_in(rae, force=True).get(f"{page_url}/print/").content.decode()
     assert "<code>vercel rollback &lt;rollback target deployment&gt;</code>" in html
     assert "Completed at ____" in html
-    assert [browser_for(person).get(f"{page_url}/print/").status_code for person in (sam, mallory)] == [403, 404]
+    assert [sign_in(person, force=True).get(f"{page_url}/print/").status_code for person in (sam, mallory)] == [
+        403,
+        404,
+    ]
 
 
 def test_step_approval_prints_how_many_of_its_roles_must_approve() -> None:

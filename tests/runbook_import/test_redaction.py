@@ -13,9 +13,9 @@ from apps.runbook_import import lifecycle, stored_drafts
 from apps.runbook_import.lifecycle import ChoiceChanges
 from apps.runbook_import.text.passwords import redact_document
 from apps.runbook_import.text.source import MAX_DOCUMENT_BYTES, decode_source
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
+from tests.support.clients import make_api_client, sign_in
 
 migration = import_module("apps.playbooks.migrations.0008_redact_documents")
 
@@ -32,7 +32,7 @@ def upload(person, text):
 
 
 def download(person, document):
-    return browser_for(person).get(f"/playbooks/documents/{document.pk}/original/").content.decode()
+    return sign_in(person, force=True).get(f"/playbooks/documents/{document.pk}/original/").content.decode()
 
 
 def list_flagged_lines(document):
@@ -41,7 +41,7 @@ def list_flagged_lines(document):
 
 def test_import_stores_no_secret(rae):
     headers = {"Idempotency-Key": "import-1"}
-    response = api_client_for(rae).post("/api/v1/playbooks", RUNBOOK, content_type="text/markdown", headers=headers)
+    response = make_api_client(rae).post("/api/v1/playbooks", RUNBOOK, content_type="text/markdown", headers=headers)
     assert response.status_code == 201
     document = Document.objects.get()
     assert bytes(document.original).decode() == REDACTED_RUNBOOK
@@ -116,7 +116,7 @@ def test_complete_playbook_opens_although_redaction_breaks_its_yaml(rae):
     document = upload(rae, f"{MINIMAL_PLAYBOOK}# {KEY_HEADER}\n")
     assert KEY_HEADER not in download(rae, document)
     assert list_flagged_lines(document) == [MINIMAL_PLAYBOOK.count("\n") + 1]
-    assert browser_for(rae).get(f"/playbooks/documents/{document.pk}/").status_code == 200
+    assert sign_in(rae, force=True).get(f"/playbooks/documents/{document.pk}/").status_code == 200
 
 
 def test_migration_redacts_stored_documents(rae):

@@ -9,9 +9,9 @@ from apps.playbooks.lifecycle import create_draft
 from apps.playbooks.models import Document, Playbook, Revision
 from apps.runbook_import import lifecycle, stored_drafts
 from apps.timeline.models import Event
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
+from tests.support.clients import make_api_client, sign_in
 
 URL = "/api/v1/playbooks"
 RUNBOOK = SEEDS["decision-tree"].read_bytes()  # a sample runbook with three procedures
@@ -22,7 +22,7 @@ def post_markdown(client, content=RUNBOOK, **kwargs):
 
 
 def test_api_import_returns_drafts_and_line_report(rae):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     response = post_markdown(client)
     assert response.status_code == 201, response.content
     body = response.json()
@@ -45,9 +45,9 @@ def test_original_document_is_returned_unchanged(rae, mallory):
     for path in SEEDS.values():
         document = lifecycle.create_from_upload(rae.organisation, by=rae, data=path.read_bytes())
         url = f"/playbooks/documents/{document.pk}/original/"
-        assert browser_for(rae).get(url).content == path.read_bytes()
+        assert sign_in(rae, force=True).get(url).content == path.read_bytes()
     # Mallory belongs to another organisation.
-    assert browser_for(mallory).get(url).status_code == 404
+    assert sign_in(mallory, force=True).get(url).status_code == 404
 
 
 def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
@@ -71,7 +71,7 @@ def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
     ids=["empty", "no steps", "binary", "too many lines", "too large"],
 )
 def test_invalid_document_is_rejected_and_nothing_is_saved(rae, content, status):
-    response = post_markdown(api_client_for(rae), content)
+    response = post_markdown(make_api_client(rae), content)
     assert response.status_code == status
     assert response.json()["detail"].endswith("Nothing was saved.")
     assert not Document.objects.exists()
@@ -79,24 +79,24 @@ def test_invalid_document_is_rejected_and_nothing_is_saved(rae, content, status)
 
 
 def test_very_large_api_upload_names_the_document_limit(rae):
-    response = post_markdown(api_client_for(rae), b"a" * 20_000_000)
+    response = post_markdown(make_api_client(rae), b"a" * 20_000_000)
     assert response.status_code == 413
     assert "256 KB" in response.json()["detail"]
 
 
 def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallory):
-    assert post_markdown(api_client_for(ivo)).status_code == 403
-    assert browser_for(ivo).get("/playbooks/documents/new/").status_code == 403
+    assert post_markdown(make_api_client(ivo)).status_code == 403
+    assert sign_in(ivo, force=True).get("/playbooks/documents/new/").status_code == 403
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=RUNBOOK)
     url = f"/playbooks/documents/{document.pk}/"
     # Editor, read-only user, stakeholder without access, and a user of another organisation.
-    statuses = {person: browser_for(person).get(url).status_code for person in (rae, ivo, sam, mallory)}
+    statuses = {person: sign_in(person, force=True).get(url).status_code for person in (rae, ivo, sam, mallory)}
     assert statuses == {rae: 200, ivo: 200, sam: 403, mallory: 404}
-    assert api_client_for(mallory).get(f"{URL}/documents/{document.pk}").status_code == 404
+    assert make_api_client(mallory).get(f"{URL}/documents/{document.pk}").status_code == 404
 
 
 def test_uploaded_or_pasted_document_shows_import_report(rae):
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     upload_response = client.post(
         "/playbooks/documents/", {"file": SimpleUploadedFile("plan.md", RUNBOOK), "text": ""}, follow=True
     )
@@ -127,27 +127,27 @@ def test_uploaded_or_pasted_document_shows_import_report(rae):
     ],
 )
 def test_upload_page_shows_validation_error(rae, form_data, reason):
-    response = browser_for(rae).post("/playbooks/documents/", form_data)
+    response = sign_in(rae, force=True).post("/playbooks/documents/", form_data)
     assert response.status_code == 422
     assert reason in response.content.decode()
 
 
 @pytest.mark.parametrize("text", ["# Only a title", "1. Step\n" * 5_001, "a" * 300_000], ids=["steps", "lines", "size"])
 def test_rejected_paste_stays_in_the_form(rae, text):
-    response = browser_for(rae).post("/playbooks/documents/", {"text": text})
+    response = sign_in(rae, force=True).post("/playbooks/documents/", {"text": text})
     assert response.status_code == 422
     assert text in response.content.decode()
 
 
 def test_oversized_paste_returns_413_with_message(rae):
-    response = browser_for(rae).post("/playbooks/documents/", {"text": "a" * 1_200_000})
+    response = sign_in(rae, force=True).post("/playbooks/documents/", {"text": "a" * 1_200_000})
     assert response.status_code == 413
     assert "exceeds the 1 MB limit" in response.content.decode()
 
 
 def test_html_is_escaped_and_secrets_are_redacted_on_every_tab(rae):
     text = "# <script>alert(1)</script>\n\n1. Click <img src=x onerror=alert(2)>\n2. `psql postgres://app:hunter2x@db/app`\n"
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     url = client.post("/playbooks/documents/", {"text": text})["Location"]
     for tab in ("outline", "playbooks", "lines"):
         html = client.get(url, {"tab": tab}).content.decode()
@@ -156,7 +156,7 @@ def test_html_is_escaped_and_secrets_are_redacted_on_every_tab(rae):
 
 
 def test_complete_playbook_has_only_a_line_report(rae):
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     response = client.post("/playbooks/documents/", {"text": MINIMAL_PLAYBOOK}, follow=True)
     assert (response.context["tab"], response.context["is_outdated"]) == ("lines", False)
     assert b"/playbooks/portal-release-rollback/revisions/1/" in response.content

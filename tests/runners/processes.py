@@ -6,21 +6,14 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
+
+from tests.support.waiting import wait_until
 
 REPOSITORY = Path(__file__).parents[2]
 TIMEOUT_SECONDS = 30
 MODULE_COMMAND = (sys.executable, "-m", "rollback_portal.runner")
-
-
-def wait_until(condition: Callable[[], object], description: Callable[[], str] = str) -> None:
-    """Poll until the condition holds, and fail with the description if it never does."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, description()
-        time.sleep(0.02)
 
 
 class RunnerProcess:
@@ -50,7 +43,9 @@ class RunnerProcess:
             process = self.process = subprocess.Popen(
                 [*command, *options], cwd=REPOSITORY, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
-        wait_until(lambda: "Connected to" in self.log or process.poll() is not None, lambda: self.log)
+        wait_until(
+            lambda: "Connected to" in self.log or process.poll() is not None, description=lambda: self.log, timeout=30
+        )
         assert process.poll() is None, self.log
 
     def kill(self, signal_number: int = signal.SIGKILL) -> None:

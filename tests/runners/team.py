@@ -14,10 +14,10 @@ from apps.providers.runners import lifecycle as runners
 from apps.readiness.evaluation import evaluate
 from apps.readiness.results import CheckResult
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client
 
 PLAYBOOK = """
 version: 1

@@ -8,9 +8,10 @@ from contextlib import ExitStack
 import pytest
 
 from apps.providers.models import Runner
-from tests.runners.processes import MODULE_COMMAND, REPOSITORY, RunnerProcess, wait_until
+from tests.runners.processes import MODULE_COMMAND, REPOSITORY, RunnerProcess
 from tests.runners.records import set_last_seen
 from tests.runners.team import RunnerTeam
+from tests.support.waiting import wait_until
 
 CONFIG = """
 [script.shop]
@@ -105,7 +106,7 @@ def test_released_runner_is_unknown_until_it_is_upgraded(start_team, tmp_path):
 
     process.program = MODULE_COMMAND
     process.restart()
-    wait_until(lambda: Runner.objects.filter(inventory__script__shop__checks_access=True).exists())
+    wait_until(lambda: Runner.objects.filter(inventory__script__shop__checks_access=True).exists(), timeout=30)
     assert team.list_problems(is_requested=False) == []
     connection.refresh_from_db()
     assert "runner-access" in [finding["code"] for finding in connection.findings]

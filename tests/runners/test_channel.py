@@ -38,7 +38,8 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
-from tests.runners.processes import REPOSITORY, RunnerProcess, wait_until
+from tests.runners.processes import REPOSITORY, RunnerProcess
+from tests.support.waiting import wait_until
 
 ROLLBACK = Job(JobKind.SCRIPT, "shop", "rollback", {"release": "v1"}, timeout_seconds=60)
 SWITCH = 'echo "$0" >> runs; echo "Switching to $0"; while [ -e hold ]; do sleep 0.05; done; echo "$0" > current'
@@ -79,7 +80,7 @@ class Host:
     def start_held_rollback(self) -> Future[JobResult]:
         (self.directory / "hold").touch()
         future = self.executor.submit(self.roll_back)
-        wait_until(lambda: "Switching to v1" in self.progress.lines, lambda: self.process.log)
+        wait_until(lambda: "Switching to v1" in self.progress.lines, description=lambda: self.process.log, timeout=30)
         return future
 
     def release(self) -> None:
@@ -193,7 +194,7 @@ def test_silent_runner_makes_the_step_unknown_and_its_late_result_reaches_the_ti
     (host.directory / "hold").touch()
 
     def suspend_runner() -> None:
-        wait_until(lambda: host.runs)
+        wait_until(lambda: host.runs, timeout=30)
         host.process.process.send_signal(signal.SIGSTOP)
         monkeypatch.setattr(jobs, "SILENCE_TIMEOUT", timedelta(seconds=0.2))
         monkeypatch.setattr(job_waiter, "READ_PICKUP_TIMEOUT", timedelta())
@@ -205,7 +206,7 @@ def test_silent_runner_makes_the_step_unknown_and_its_late_result_reaches_the_ti
     host.release()
     host.process.process.send_signal(signal.SIGCONT)
     late_events = Event.objects.filter(kind="runner.late_result_received", incident_id=scenario.incident.pk)
-    wait_until(late_events.exists, lambda: host.process.log)
+    wait_until(late_events.exists, description=lambda: host.process.log, timeout=30)
     assert (late_events.get().details["exit_code"], host.runs) == (0, ["v1"])
     assert RunnerJob.objects.get(read_only=False).is_late
 
@@ -228,7 +229,7 @@ def test_only_one_of_concurrent_enrolments_and_claims_succeeds(portal_url):
         assert sorted(response.json()["granted"] for response in claims) == [False] * 7 + [True]
         seen_at = Runner.objects.get().last_seen_at
         long_poll = executor.submit(post_concurrently, "poll", [{"protocol": 1, "wait_seconds": 20}], token)
-        wait_until(lambda: Runner.objects.get().last_seen_at > seen_at)
+        wait_until(lambda: Runner.objects.get().last_seen_at > seen_at, timeout=30)
         lifecycle.revoke_runner(runner, by=SYSTEM)
         assert (long_poll.result(10)[0].json()["jobs"], result.result(10).status) == ([], JobStatus.SILENT)
 
@@ -239,7 +240,7 @@ def test_long_polls_outnumber_threads_and_connections_and_end_at_shutdown(portal
     runner, token, _ = lifecycle.enrol(token, hostname="host", version="1")
     with ThreadPoolExecutor(1) as executor:
         polls = executor.submit(post_all, portal_url, "poll", [{"protocol": 1, "wait_seconds": 20}] * 30, token)
-        wait_until(lambda: len(listener._callbacks.get((Channel.RUNNER_JOBS, str(runner.pk)), ())) == 30)
+        wait_until(lambda: len(listener._callbacks.get((Channel.RUNNER_JOBS, str(runner.pk)), ())) == 30, timeout=30)
         long_polls.end_long_polls()
         assert [response.json()["jobs"] for response in polls.result(10)] == [[]] * 30
 

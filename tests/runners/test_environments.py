@@ -18,10 +18,10 @@ from apps.providers.runners import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import AttemptContext
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client
 
 pytestmark = pytest.mark.django_db
 STATUS = Job(JobKind.SCRIPT, "shop", "status", read_only=True)

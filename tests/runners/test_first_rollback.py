@@ -19,11 +19,11 @@ from apps.releases.views.service_page import get_traffic_split
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.remarks import list_joint_remarks
 from rollback_portal.sdk.next_actions import Effect, NextAction
-from tests.accounts.conftest import sign_in
 from tests.detection.support.failed_verification import fail
 from tests.runners.in_process import InProcessRunner
 from tests.runners.records import create_enrolled_runner
 from tests.runners.team import RunnerTeam
+from tests.support.clients import sign_in
 
 CONFIG = """
 [script.shop]

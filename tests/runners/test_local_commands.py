@@ -13,7 +13,7 @@ from rollback_portal.runner.local.session import read_environment_file
 from rollback_portal.runner.local.target import ListedRelease, LocalStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess
-from tests.runners.processes import wait_until
+from tests.support.waiting import wait_until
 
 CONFIGURATION = """
 [script.shop]
@@ -102,7 +102,7 @@ def test_prompt_confirms_only_the_change_that_it_showed(agent, answer, deployed,
 def test_portal_job_excludes_a_local_rollback(agent):
     agent.set_script(WAIT_FOR_RELEASE)
     agent.portal.submit()
-    wait_until(lambda: "v1" in agent.list_runs())
+    wait_until(lambda: "v1" in agent.list_runs(), timeout=30)
     finish(spawn(agent, "rollback", "v2", "--yes"), 1)
     assert agent.list_runs() == ["v3", "v1"]
 
@@ -111,7 +111,7 @@ def test_portal_job_excludes_a_local_rollback(agent):
 def test_local_rollback_excludes_portal_jobs_and_is_reported_when_it_ends(agent, signal_number):
     agent.set_script(WAIT_FOR_RELEASE)
     process = spawn(agent, "rollback", "v2", "--yes")
-    wait_until(lambda: "v2" in agent.list_runs())
+    wait_until(lambda: "v2" in agent.list_runs(), timeout=30)
     assert agent.portal.wait_for_result(agent.portal.submit())["status"] == "rejected"
     assert collect_reports(agent) == []
 

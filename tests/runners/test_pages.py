@@ -19,9 +19,9 @@ from apps.providers.models import Connection, Runner
 from apps.providers.runners import installation, lifecycle
 from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.protocol import JobKind
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.runners.records import create_enrolled_runner, create_script_connection, set_last_seen
+from tests.support.clients import make_api_client, sign_in
 
 JSON = "application/json"
 MARKUP = "<img src=x onerror=alert(1)>"

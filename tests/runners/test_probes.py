@@ -30,16 +30,16 @@ from rollback_portal.runner.protocol import Job, JobKind, JobStatus
 from rollback_portal.runner.targets import probes
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.sdk.network.runner_transport import Mutation
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.support.relay import write_certificate
 from tests.checks.support.probing import probe_environment
 from tests.deployments.factories import ServiceFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
-from tests.runners.processes import wait_until
 from tests.runners.records import create_enrolled_runner, create_script_connection, set_last_seen
 from tests.runners.support.private_site import serve_site
+from tests.support.clients import sign_in
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -130,7 +130,7 @@ def test_slow_service_uses_only_its_own_slots(site, tmp_path, monkeypatch):
     with serve_site(tmp_path) as other, ThreadPoolExecutor() as executor:
         prober = probes.Prober({"script.shop": site.url, "script.blog": other.url})
         executor.submit(prober.run, build_job(site.url))
-        wait_until(lambda: site.paths)
+        wait_until(lambda: site.paths, timeout=30)
         assert prober.run(build_job(site.url)).status is JobStatus.NOT_STARTED
         assert prober.run(build_job(other.url, target="script.blog")).status is JobStatus.FINISHED
         site.is_responsive.set()
@@ -201,7 +201,7 @@ def test_probe_runs_during_a_rollback_job(site, start_runner, tmp_path):
     with ThreadPoolExecutor() as executor:
         job = Job(JobKind.SCRIPT, "shop", "rollback", {"release": "v1"})
         rollback = executor.submit(channel.run, job, Mutation("attempt-1", 30, lambda: True))
-        wait_until(lock.exists)
+        wait_until(lock.exists, timeout=30)
         assert run_check(environment, {"path": "/"}).passed
         assert not rollback.done()
         lock.unlink()

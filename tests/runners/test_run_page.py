@@ -19,10 +19,10 @@ from apps.providers.runners.channel import DatabaseChannel
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.runner_availability import FINDING_CODE
 from rollback_portal.sdk.runners import Job, JobResult, JobStatus
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.visibility import create_shop_only_person, shop
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, scenario
 from tests.runners.records import create_enrolled_runner, create_script_connection, set_last_seen
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario", "shop"]
 

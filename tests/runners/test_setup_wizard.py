@@ -15,12 +15,13 @@ from apps.releases.targets.probe import probe_targets
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.set_up import create_setup_path
 from tests.runners.conftest import StartRunner
-from tests.runners.processes import RunnerProcess, wait_until
+from tests.runners.processes import RunnerProcess
 from tests.runners.support.private_site import serve_site
+from tests.support.clients import sign_in
+from tests.support.waiting import wait_until
 
 CONFIG = """
 [script.shop]
@@ -69,8 +70,8 @@ def test_sole_administrator_reaches_a_first_rollback(
             worker.write_heartbeat()
             page.get_by_role("button", name="Review plan").click()
             page.locator("[data-approve]").click()
-            wait_until(Rollback.objects.filter(state="queued").exists)
-            wait_until(advance_rollback)
+            wait_until(Rollback.objects.filter(state="queued").exists, timeout=30)
+            wait_until(advance_rollback, timeout=30)
         finally:
             process.kill()
     assert Rollback.objects.get().state == "succeeded"

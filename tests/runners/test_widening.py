@@ -24,10 +24,10 @@ from apps.providers.runners import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import AttemptContext
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.runners.records import create_script_connection
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.django_db
 

@@ -32,8 +32,8 @@ from rollback_portal.sdk.redaction import extract_secrets, redact
 from rollback_portal.simulators import Simulators
 from tests.adapters.conftest import allow_loopback, attempt_context, connect, log
 from tests.adapters.contract.cast import ACTION_CASES, CHECK_CASES
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.rollbacks.conftest import PLAYBOOK, Scenario, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["allow_loopback", "attempt_context", "connect", "log", "scenario"]
 
@@ -235,8 +235,8 @@ def _dump_tables() -> Iterator[tuple[str, str]]:
 def _fetch_pages(scenario: Scenario, run: Rollback) -> Iterator[tuple[str, str]]:
     """Yield (URL, response headers and body) for the pages and API endpoints that show the run or its connections."""
     browser_client, api_client, run_path = (
-        browser_for(scenario.ava),
-        api_client_for(scenario.rae),
+        sign_in(scenario.ava, force=True),
+        make_api_client(scenario.rae),
         f"/rollbacks/{run.pk}",
     )
     connections = [f"/connections/{connection.pk}/" for connection in Connection.objects.all()]

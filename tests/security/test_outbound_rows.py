@@ -19,13 +19,14 @@ from rollback_portal.sdk import http_client
 from rollback_portal.sdk.api_client import ApiClient, quote_path_segment
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import egress_policy
-from tests.accounts.conftest import ada, make_api_client, mallory, team
+from tests.accounts.conftest import ada, mallory, team
 from tests.adapters.conftest import allow_loopback, attempt_context, serve
 from tests.adapters.support.foreign import register
 from tests.adapters.support.raw import RawRequest, RawServer, respond_with, respond_with_bytes
 from tests.adapters.support.ssrf_guard import DISALLOWED_URLS
 from tests.conventions.sources import list_nodes, parse_modules
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.support.clients import make_api_client
 
 __all__ = ["ada", "allow_loopback", "attempt_context", "mallory", "serve", "team"]
 

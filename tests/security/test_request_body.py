@@ -13,8 +13,8 @@ from django.http import HttpRequest
 
 from apps.portal.http.request_body import LimitedReceiver, SizeLimitedRequest
 from apps.web.upload_auth import is_authenticated
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import sign_in
 
 MEGABYTE = 1_048_576
 MULTIPART, JSON = b"multipart/form-data; boundary=x", b"application/json"

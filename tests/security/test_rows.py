@@ -20,13 +20,14 @@ from apps.portal.api.root import api
 from apps.providers.connections import webhooks
 from apps.providers.models import Receipt
 from rollback_portal.celery import app
-from tests.accounts.conftest import ada, make_api_client, mallory, sign_in, team
+from tests.accounts.conftest import ada, mallory, team
 from tests.conventions.sources import ROOT, format_locations, get_callee, list_nodes, parse_modules, read_document
 from tests.incidents.factories import create_production_environment
 from tests.openapi import omit_deprecated
 from tests.providers.support.webhook_delivery import BODY, create_connection, send_webhook
 from tests.security import broken_urls
 from tests.security.rows import COVERED_THREATS, UNCOVERED_THREATS
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["ada", "mallory", "team"]
 ALL_ROWS = {*range(1, 43), *range(54, 67)}

@@ -23,13 +23,13 @@ from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.routes import fetch_all_pages
 from tests.accounts.support.visibility import create_shop_only_person
 from tests.deployments.factories import ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, scenario
 from tests.rollbacks.support.two_person_rule import create_twin_environment, propose_in
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 CANARIES = ("takeover", "due diligence")

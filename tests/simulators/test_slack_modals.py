@@ -11,7 +11,8 @@ from slack_sdk.socket_mode.response import SocketModeResponse
 from rollback_portal.adapters.slack.modals import build_view
 from rollback_portal.sdk.capabilities.chat import Message
 from rollback_portal.sdk.capabilities.chat_forms import Form, FormField
-from tests.adapters.support.slack_socket_mode import TEAM, get_socket_state, wait_until
+from tests.adapters.support.slack_socket_mode import TEAM, get_socket_state
+from tests.support.waiting import wait_until
 
 FORM_VIEW = build_view(Form("test", "A title that is too long for a modal", "Save", (FormField("title", "Title"),)))
 
@@ -52,12 +53,14 @@ def test_socket_mode_acknowledgement_shows_errors_in_the_modal(client, simulator
     socket_client.socket_mode_request_listeners.append(lambda _, request: requests.put(request))
     socket_client.connect()
     try:
-        wait_until(lambda: get_socket_state(simulators)["open"])
+        wait_until(lambda: get_socket_state(simulators)["open"], timeout=10)
         simulators.run_action("slack", "submit", organisation=TEAM, view=view_id, values={"title": "x"}, over_line=True)
         request = requests.get(timeout=10)
         assert request.payload["view"]["state"]["values"]["title"]["title"]["value"] == "x"
         response = {"response_action": "errors", "errors": {"title": "Too short."}}
         socket_client.send_socket_mode_response(SocketModeResponse(request.envelope_id, response))
-        assert wait_until(lambda: get_workspace(simulators)["modals"][view_id]["errors"]) == response["errors"]
+        assert (
+            wait_until(lambda: get_workspace(simulators)["modals"][view_id]["errors"], timeout=10) == response["errors"]
+        )
     finally:
         socket_client.close()

@@ -9,7 +9,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from http.client import HTTPException
 from pathlib import Path
@@ -23,6 +22,7 @@ from rollback_portal.simulators import Simulators
 from tests.acceptance.instance import ROOT
 from tests.free_ports import find_free_port
 from tests.simulators.fixtures import send_request
+from tests.support.waiting import wait_until
 
 START_TIMEOUT_SECONDS, STOP_TIMEOUT_SECONDS = 150.0, 30.0  # the machine may be busy
 
@@ -53,10 +53,11 @@ class Instance:
 
     def wait_until_ready(self) -> None:
         """Wait for the pages and a worker. Raise AssertionError with the process output on failure."""
-        eventually(
+        wait_until(
             self._is_ready,
-            within=START_TIMEOUT_SECONDS,
+            timeout=START_TIMEOUT_SECONDS,
             description=lambda: f"readiness:\n{self.output_path.read_text()}",
+            interval=0.1,
         )
 
     def _is_ready(self) -> bool:
@@ -134,21 +135,3 @@ def running_instance(factory: Callable[[Path], Instance]) -> Iterator[Any]:
         if instance.data.is_dir():
             DataDir(instance.data).delete_contents()
         shutil.rmtree(folder, ignore_errors=True)
-
-
-def eventually(
-    condition: Callable[[], Any],
-    *,
-    within: float = 30.0,
-    description: str | Callable[[], str] = "the condition",
-    interval: float = 0.1,
-) -> Any:
-    """Poll `condition()` and return its first truthy result. Raise AssertionError after `within` seconds."""
-    deadline = time.monotonic() + within
-    while time.monotonic() < deadline:
-        if outcome := condition():
-            return outcome
-        time.sleep(interval)  # other processes can only be polled
-    raise AssertionError(
-        f"Timed out after {within:.0f}s waiting for {description() if callable(description) else description}"
-    )

@@ -11,7 +11,8 @@ from playwright.sync_api import Page, expect
 
 from tests.stories.actions import TEAM_SETUPS, approve, declare_and_propose, get_rollback_state, wait_for_state
 from tests.stories.cast import DemoUsers, find_visible, mark_document
-from tests.stories.demo import Demo, eventually
+from tests.stories.demo import Demo
+from tests.support.waiting import wait_until
 
 TEAM_SETUP = TEAM_SETUPS["pulse"]
 OUTAGE_ERROR_PATTERNS = (
@@ -45,7 +46,7 @@ def test_rollback_survives_plan_change_and_web_process_failures(cast: DemoUsers,
     approver.close()
     killed_pid = demo.send_signal("web", SIGKILL)
     demo.speed_up_propagation()
-    eventually(lambda: demo.pid("web") != killed_pid, within=90, description="a new web process")
+    wait_until(lambda: demo.pid("web") != killed_pid, timeout=90, description="a new web process", interval=0.1)
     wait_for_state(requester, "succeeded")
     assert_live(requester)
     assert all(page.evaluate(marker_check) for page, marker_check in marked_pages), "a page was reloaded"

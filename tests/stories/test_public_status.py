@@ -13,7 +13,8 @@ from playwright.sync_api import Page, expect
 
 from tests.stories.actions import declare
 from tests.stories.cast import DESKTOP, PHONE, DemoUsers, fits_viewport_width, list_accessibility_issues
-from tests.stories.demo import Demo, eventually
+from tests.stories.demo import Demo
+from tests.support.waiting import wait_until
 
 STATUS_PATH = "/status/motion-mavericks/"
 SUBSCRIBER_EMAIL = "ada@agency.example"
@@ -48,7 +49,9 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     page.get_by_label("Email address").fill(SUBSCRIBER_EMAIL)
     page.get_by_role("button", name="Subscribe").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
-    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], description="the confirmation email")[0]
+    confirmation_email = wait_until(
+        lambda: list_emails(demo)[initial_count:], description="the confirmation email", timeout=30, interval=0.1
+    )[0]
     page.goto(re.search(r"http://\S+", confirmation_email["text"])[0])  # type: ignore[index]
     assert_accessible(page)
     page.get_by_role("button", name="Confirm subscription").click()
@@ -58,7 +61,9 @@ def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, de
     commander.locator("#update").get_by_role("checkbox", name="Public").check()
     commander.get_by_label("Message").fill("Some folders fail to load.")
     commander.get_by_role("button", name="Post update").click()
-    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], description="the update email")[0]
+    update_email = wait_until(
+        lambda: list_emails(demo)[initial_count + 1 :], description="the update email", timeout=30, interval=0.1
+    )[0]
     assert "Some folders fail to load." in update_email["text"]
     assert "Some folders fail to load." in update_email["html"]
     # Unsubscribe through the link in that email.

@@ -11,8 +11,9 @@ import httpx
 import pytest
 
 from rollback_portal.instance.data_dir import ROOT, DataDir
-from tests.instance.watching import eventually, find_pids_using_path, has_exited, wait_for_pid
+from tests.instance.watching import find_pids_using_path, has_exited, wait_for_pid
 from tests.stories.demo import Demo
+from tests.support.waiting import wait_until
 
 CHILD_PROCESSES = ("postgres", "valkey", "simulators", "web", "worker", "runner")
 
@@ -30,7 +31,7 @@ def list_pids(demo: Demo) -> list[int]:
 def test_demo_survives_kill_and_directory_move_and_stops_cleanly(demo: Demo) -> None:
     data_dir, port = str(demo.data), str(demo.port)
     assert f"http://localhost:{port}" in demo.output_path.read_text()
-    eventually(lambda: "Press Ctrl-C to stop" in demo.output_path.read_text(), description="the startup message")
+    wait_until(lambda: "Press Ctrl-C to stop" in demo.output_path.read_text(), description="the startup message")
     # A second instance can use neither the same data directory nor the same port.
     second_start = run_command(demo, "demo", "--data-dir", data_dir, "--port", port)
     assert second_start.returncode == 1
@@ -45,13 +46,13 @@ def test_demo_survives_kill_and_directory_move_and_stops_cleanly(demo: Demo) -> 
         os.kill(pid, signal.SIGKILL)
     demo.process.wait()
     for pid in old_pids:
-        eventually(lambda pid=pid: has_exited(pid), description=f"process {pid} to exit")
+        wait_until(lambda pid=pid: has_exited(pid), description=f"process {pid} to exit")
 
     demo.data = demo.data.rename(demo.data.with_name("moved"))
     demo.start()
     demo.wait_until_ready()
     # The killed worker's last heartbeat can make the portal look ready while the new worker is still starting.
-    eventually(
+    wait_until(
         lambda: httpx.get(f"{demo.url}/readyz", timeout=30).json()["blockers"] == ["restore_freeze"],
         description="the freeze to be the only blocker",
     )

@@ -16,7 +16,8 @@ from tests.stories.cast import (
     list_accessibility_issues,
     mark_document,
 )
-from tests.stories.demo import Demo, eventually
+from tests.stories.demo import Demo
+from tests.support.waiting import wait_until
 
 
 def test_rollback_flow_from_alert_to_roll_forward(cast: DemoUsers, demo: Demo) -> None:
@@ -97,7 +98,12 @@ def assert_denial_reasons_shown(page: Page, cast: DemoUsers, path: str) -> None:
 
 def assert_approvers_notified(demo: Demo, path: str) -> None:
     """A message with the link is posted to the team's Slack channel."""
-    eventually(lambda: path in str(demo.outside.state("slack")), description="a Slack message with the link")
+    wait_until(
+        lambda: path in str(demo.outside.state("slack")),
+        description="a Slack message with the link",
+        timeout=30,
+        interval=0.1,
+    )
 
 
 def assert_approval_fits_phone_screen(page: Page) -> None:

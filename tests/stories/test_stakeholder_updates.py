@@ -13,7 +13,8 @@ from playwright.sync_api import Error, Locator, Page, expect
 
 from tests.stories.actions import RUN_TIMEOUT_MS, TEAM_SETUPS, approve, declare, get_rollback_state, propose
 from tests.stories.cast import DemoUsers, find_visible, fits_viewport_width, mark_document
-from tests.stories.demo import Demo, eventually
+from tests.stories.demo import Demo
+from tests.support.waiting import wait_until
 
 TEAM_SETUP = TEAM_SETUPS["partpulse"]
 CANARY = "canary-4711 the database password is in the wiki"
@@ -137,4 +138,4 @@ def reload_until_state(page: Page, state: str) -> None:
         except Error:
             return False  # the page was auto-refreshing
 
-    eventually(has_state, within=RUN_TIMEOUT_MS / 1000, description=f"state {state}", interval=1)
+    wait_until(has_state, timeout=RUN_TIMEOUT_MS / 1000, description=f"state {state}", interval=1)

@@ -19,7 +19,7 @@ from apps.timeline.live.fragment import Fragment
 from apps.timeline.live.topics import RENDERERS, Topic, event_feed, live_topic
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 
 def get_said_kind() -> EventKind:
@@ -117,7 +117,7 @@ def test_cancellation_during_listen_closes_connection(topic: Topic, monkeypatch:
 
     run_async(story)
     assert listeners
-    eventually(lambda: count_backends(list(listeners)) == 0, within=10, description="the listener to disconnect")
+    wait_until(lambda: count_backends(list(listeners)) == 0, timeout=10, description="the listener to disconnect")
 
 
 def count_backends(pids: list[int]) -> int:

@@ -9,10 +9,10 @@ from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Token
 from apps.portal.http.request_handling import MAX_CONCURRENT_REQUESTS
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.live_server import run_server
-from tests.instance.watching import eventually
+from tests.support.clients import sign_in
+from tests.support.waiting import wait_until
 
 HUB_THREADS = 3  # shared by all streams
 STREAM_COUNT = 3 * MAX_CONCURRENT_REQUESTS
@@ -48,7 +48,7 @@ def test_healthz_responds_while_all_threads_wait_for_database(team: Organisation
         http_connections = [HTTPConnection("127.0.0.1", port, timeout=10) for _ in range(MAX_CONCURRENT_REQUESTS + 1)]
         for http_connection in http_connections:
             http_connection.request("GET", "/api/v1/incidents", headers={"Host": "testserver", **header})
-        eventually(every_thread_waits)
+        wait_until(every_thread_waits)
         supervisor = HTTPConnection("127.0.0.1", port, timeout=10)
         supervisor.request("GET", "/healthz")
         assert supervisor.getresponse().status == 200

@@ -11,10 +11,10 @@ from django.test import Client
 from apps.deployments.models import Environment
 from apps.releases.tracking import host_polling
 from rollback_portal.simulators import Simulators
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 from tests.truth.audit import Audit
 from tests.truth.claims import collect_claims
 from tests.truth.world import SimulatedProject

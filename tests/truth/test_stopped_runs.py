@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario, scenario  # noqa: F401 - fixtures
 from tests.rollbacks.faulty_runs import cancel
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import CACHE, DEPLOY, FAILING_CHECK, FLAG_NAMES, FLAGS, logged_loss, start
+from tests.support.clients import sign_in
 from tests.truth.audit import Audit
 from tests.truth.run_claims import collect_run_claims
 

@@ -7,8 +7,8 @@ from datetime import timedelta
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import make_api_client
 
 JSON = "application/json"
 PERSON_FIELDS = {"id", "email", "name", "active", "membership", "roles", "phone", "erased", "html_url"}

@@ -7,12 +7,12 @@ from django.utils import timezone
 from apps.approvals.rule_lifecycle import create_rule
 from apps.people.on_call.rotations import set_rotation
 from rollback_portal.sdk.network import egress_policy
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.editor_pages import OpenForm
 from tests.incidents.factories import IncidentFactory
 from tests.racing import WAIT_TIMEOUT_SECONDS, race_pool
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

@@ -18,8 +18,8 @@ from apps.accounts.models import Person
 from apps.portal import urls
 from apps.portal.http import errors
 from apps.web import middleware
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
+from tests.support.clients import sign_in
 
 
 def failing_view(request: HttpRequest) -> HttpResponse:

@@ -19,9 +19,9 @@ from apps.core.pickers.normalisation import NormalisedName, normalise_name
 from apps.incidents import lifecycle as incidents
 from apps.people.on_call import rotations
 from apps.web.pickers.registry import get_picker
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.support.clients import sign_in
 
 MANY = 16  # one more than a plain select holds
 

@@ -12,12 +12,12 @@ from apps.accounts.permission_codes import SEE
 from apps.deployments import search as release_search
 from apps.deployments.models import Environment
 from apps.portal.navigation.page_search import ACTIONS
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario", "shop"]
 

@@ -2,12 +2,13 @@
 
 import pytest
 
-from tests.accounts.conftest import ada, make_api_client, mallory, team
+from tests.accounts.conftest import ada, mallory, team
 from tests.adapters.conftest import allow_loopback, serve
 from tests.adapters.support.raw import respond_with
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.rollbacks.conftest import fleet, scenario
+from tests.support.clients import make_api_client
 from tests.webhooks.support.receiver import ENDPOINTS, URL_TOKEN, Receiver
 
 __all__ = ["ada", "allow_loopback", "fleet", "mallory", "scenario", "serve", "team"]

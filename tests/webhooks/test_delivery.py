@@ -22,9 +22,9 @@ from apps.webhooks import lifecycle, sending, worker
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from rollback_portal.sdk import http_client
 from tests.adapters.support.raw import reset_connection, respond_in_sequence, respond_with, respond_with_bytes
-from tests.benchmarks.helpers import wait_until
 from tests.deployments.factories import EnvironmentFactory
 from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
+from tests.support.waiting import wait_until
 from tests.webhooks.support.receiver import declare, deliver_webhooks, retry_now
 
 

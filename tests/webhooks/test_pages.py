@@ -8,10 +8,10 @@ import sys
 import textwrap
 
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
-from tests.accounts.conftest import sign_in
 from tests.adapters.support.raw import respond_with
 from tests.conventions.sources import DOCS
 from tests.free_ports import find_free_port
+from tests.support.clients import sign_in
 from tests.webhooks.support.receiver import ENDPOINTS, declare, deliver_webhooks
 
 

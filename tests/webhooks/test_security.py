@@ -19,11 +19,11 @@ from apps.timeline.models import Event
 from apps.webhooks import lifecycle, sending
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from apps.webhooks.payloads import EVENT_NAMES
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.adapters.support.raw import respond_with, respond_with_bytes
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import make_api_client, sign_in
 from tests.webhooks.support.receiver import ENDPOINTS, URL_TOKEN, declare, deliver_webhooks
 
 

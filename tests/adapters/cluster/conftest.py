@@ -25,7 +25,7 @@ from rollback_portal.sdk.contract import (
 )
 from tests.adapters.cluster.control_plane import Cluster
 from tests.adapters.cluster.kubelet import MERGE_PATCH, Kubelet
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 GOOD_IMAGE, BAD_IMAGE = "registry.example/shop/web:2.30.4", "registry.example/shop/web:2.31.0"
 NAMESPACE_COUNTER = itertools.count(1)
@@ -105,7 +105,7 @@ class Shop:
 
     def wait_for_rollout(self) -> None:
         """Wait until the pods of the latest template are ready."""
-        eventually(self._is_rolled_out, within=60, description="the rollout")
+        wait_until(self._is_rolled_out, timeout=60, description="the rollout")
 
     def _is_rolled_out(self) -> bool:
         return rollout.get_progress(resources.fetch_workload(self.access)).is_complete
@@ -147,7 +147,7 @@ class Shop:
             verification = self.provider.verify(self.access, call, self.attempt_context)
             return verification if verification.status is proof else None
 
-        return eventually(poll, within=30, description=f"{proof} of {call.action}")
+        return wait_until(poll, timeout=30, description=f"{proof} of {call.action}")
 
 
 def build_workload(kind: str, image: str, replicas: int, name: str = "web", **spec_fields: Any) -> dict[str, Any]:

@@ -25,7 +25,7 @@ from rollback_portal.adapters.kubernetes.helm import manifests
 from rollback_portal.instance import binaries
 from tests.adapters.cluster import crds
 from tests.free_ports import find_free_port
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 ROLE_MANIFEST = Path(kubernetes.__file__).with_name("role.yaml")
 RBAC_PATH = "apis/rbac.authorization.k8s.io/v1/namespaces/{}"
@@ -99,7 +99,7 @@ class Cluster:
                 return False
             return True
 
-        eventually(is_served, within=30, description=f"the {kind} CRD to be served")
+        wait_until(is_served, timeout=30, description=f"the {kind} CRD to be served")
 
     def close(self) -> None:
         """Kill the control plane processes."""
@@ -139,7 +139,7 @@ class Cluster:
             "--profiling=false",
             "--watch-cache=false",  # requires a newer etcd than conda-forge provides
         )
-        eventually(self._is_ready, within=120, description="start of the API server")
+        wait_until(self._is_ready, timeout=120, description="start of the API server")
         self._spawn(
             "kube-controller-manager",
             f"--kubeconfig={self.kubeconfig}",

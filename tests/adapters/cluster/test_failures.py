@@ -11,7 +11,7 @@ from rollback_portal.sdk.contract import ObservedState, OutcomeKind, ProviderErr
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.adapters.cluster.kubelet import MERGE_PATCH
 from tests.free_ports import find_free_port
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 MISSING_IMAGE = "registry.example/shop/web:2.32.0-typo"
 PULL_FAILURE = ("ImagePullBackOff", f'Back-off pulling image "{MISSING_IMAGE}"')
@@ -46,8 +46,8 @@ def test_image_pull_failure_is_reported_and_can_be_rolled_back(shop: Shop, kind:
         assert verification.status is VerificationStatus.NOT_YET
         return verification.message if "ImagePullBackOff" in verification.message else ""
 
-    assert f'Back-off pulling image "{MISSING_IMAGE}"' in eventually(
-        get_pull_error, within=30, description="the image pull error"
+    assert f'Back-off pulling image "{MISSING_IMAGE}"' in wait_until(
+        get_pull_error, timeout=30, description="the image pull error"
     )
     assert shop.provider.live(shop.access).reference == "1", "the old pods still serve"
     rollback = shop.plan_call("rollback", deployment="1")
@@ -66,13 +66,13 @@ def test_quota_and_admission_policy_errors_are_quoted(shop: Shop) -> None:
         verification = shop.provider.verify(shop.access, rollback, shop.attempt_context)
         return verification.message if "exceeded quota: small" in verification.message else ""
 
-    assert eventually(get_quota_error, within=30, description="the quota error").startswith(
+    assert wait_until(get_quota_error, timeout=30, description="the quota error").startswith(
         "0 of 1 pods are ready on revision 1"
     )
     # An admission policy rejects the patch itself.
     shop.cluster.kubectl("apply", "--filename=-", stdin=ADMISSION_POLICY.replace("SHOP", shop.namespace))
     promote = shop.plan_call("promote", deployment="2")
-    eventually(lambda: is_policy_enforced(shop), within=30, description="the admission policy")
+    wait_until(lambda: is_policy_enforced(shop), timeout=30, description="the admission policy")
     outcome = shop.apply(promote)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "No releases on a Friday" in outcome.message

@@ -13,7 +13,7 @@ import pytest
 from apps.portal.management.commands.examples import list_examples
 from tests.adapters.cluster.control_plane import Cluster
 from tests.conventions.sources import read_document
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 NAMESPACE = "rollback-portal"
 # "enforce" rejects over-privileged pods; "warn" also covers the pod templates of workloads.
@@ -52,7 +52,7 @@ def test_documented_manifests_apply_and_create_pods(cluster: Cluster, kustomize_
         pod_list: list[dict[str, Any]] = cluster.request("GET", f"/api/v1/namespaces/{NAMESPACE}/pods")["items"]
         return pod_list if len(pod_list) == 4 else []
 
-    pods = eventually(list_pods_if_complete, within=60, description="two web pods and two worker pods")
+    pods = wait_until(list_pods_if_complete, timeout=60, description="two web pods and two worker pods")
     for pod in pods:
         (portal,) = pod["spec"]["containers"]
         assert "DATABASE_OWNER_URL" not in str(portal)

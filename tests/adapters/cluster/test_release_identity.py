@@ -17,9 +17,9 @@ from rollback_portal.sdk.contract import ObservedState, OutcomeKind, Verificatio
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.adapters.support.helm import helm_shop, run_helm
 from tests.adapters.support.release_identity import BAD_DIGEST, GOOD_DIGEST
-from tests.instance.watching import eventually
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.waiting import wait_until
 
 __all__ = ["helm_shop", "scenario"]
 
@@ -62,7 +62,7 @@ def wait_for_digest(shop: Shop, digest: str) -> None:
         live = shop.provider.live(shop.access)
         return any((hosted.reference, hosted.image_digest) == (live.reference, digest) for hosted in live.deployments)
 
-    eventually(is_serving, within=30, description=f"pods on {digest}")
+    wait_until(is_serving, timeout=30, description=f"pods on {digest}")
 
 
 def test_moved_tag_is_pinned_and_recreated_workload_inherits_nothing(scenario: Scenario, shop: Shop) -> None:

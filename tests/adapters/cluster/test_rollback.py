@@ -12,7 +12,7 @@ from rollback_portal.sdk.contract import ActionCall, Availability, ObservedState
 from rollback_portal.sdk.next_actions import Effect, NextAction
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.adapters.cluster.next_deployment import assert_next_apply_succeeds
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
@@ -80,7 +80,7 @@ def test_read_only_role_gets_a_manual_procedure_that_works(shop: Shop) -> None:
     assert get_statuses() == {Availability.AVAILABLE}
     patch = '[{"op": "replace", "path": "/rules/0/verbs", "value": ["get", "list"]}]'
     shop.kubectl("patch", "role", "rollback-portal", "--type=json", "--patch", patch)
-    eventually(lambda: get_statuses() == {Availability.UNAVAILABLE}, description="the read-only Role")
+    wait_until(lambda: get_statuses() == {Availability.UNAVAILABLE}, description="the read-only Role")
     [finding] = [finding for finding in provider.check_connection(shop.access) if finding.availability]
     assert finding.availability["rollback"] is Availability.UNAVAILABLE
     assert not provider.resolve_parameters(shop.access, call).refusals

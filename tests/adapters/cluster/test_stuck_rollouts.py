@@ -16,7 +16,6 @@ from apps.releases.targets.candidates import find_rollback_target, resolve_targe
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.adapters.cluster.kubelet import MERGE_PATCH
 from tests.adapters.cluster.next_deployment import assert_next_apply_succeeds
@@ -24,8 +23,9 @@ from tests.adapters.conftest import Serve
 from tests.adapters.support.argo_rollouts import FakeRolloutController
 from tests.adapters.support.helm import helm_shop, run_helm
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
-from tests.instance.watching import eventually
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.clients import sign_in
+from tests.support.waiting import wait_until
 
 __all__ = ["helm_shop", "scenario"]
 
@@ -49,7 +49,7 @@ def wait_until_stuck(scenario: Scenario) -> Deployment:
         first = rank_suspects(scenario.incident)[0].deployment
         return first if first.version == "2.32.0" and first != serving else None
 
-    return eventually(suspect, within=30, description="the stuck release as the suspect")
+    return wait_until(suspect, timeout=30, description="the stuck release as the suspect")
 
 
 def propose_default(scenario: Scenario, good: Deployment, stuck: Deployment) -> Rollback:
@@ -148,7 +148,7 @@ def test_helm_release_whose_worker_crashes_goes_live(scenario: Scenario, helm_sh
     with pytest.raises(AssertionError, match="UPGRADE FAILED"):
         run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1", "--wait", "--timeout=2s")
 
-    eventually(lambda: poll(scenario).host_report.get("processes"), within=30, description="the crashing worker")
+    wait_until(lambda: poll(scenario).host_report.get("processes"), timeout=30, description="the crashing worker")
     environment = poll(scenario)
     assert (environment.live.version, environment.desired) == ("2.31.1", None)
     assert [name.rpartition("/")[2] for name in environment.host_report["processes"]] == ["worker"]
@@ -184,7 +184,7 @@ def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop
         scenario.propose(PLAYBOOK, target=good)
     assert exc_info.value.extra["field"] == "target"
     shop.kubectl("set", "image", "deployment/web", f"web={STARTING}")
-    eventually(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), within=30, description="the starting pod")
+    wait_until(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), timeout=30, description="the starting pod")
     environment = poll(scenario)
     assert (environment.live, environment.desired.version, environment.stuck_release) == (good, "2.33.0", None)
     assert environment.desired not in [suspect.deployment for suspect in rank_suspects(scenario.incident)]

@@ -26,9 +26,9 @@ from tests.adapters.conftest import Serve
 from tests.adapters.support.release_identity import BAD_DIGEST, GOOD_DIGEST
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
 from tests.adapters.support.workload_groups import select
-from tests.instance.watching import eventually
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario, scenario
+from tests.support.waiting import wait_until
 
 __all__ = ["scenario"]
 
@@ -68,11 +68,11 @@ def list_members(shop: Shop) -> list[group_members.Member]:
 
 
 def wait_for_rollouts(shop: Shop) -> None:
-    eventually(
+    wait_until(
         lambda: all(
             member.is_cron_job or rollout.get_progress(member.workload).is_complete for member in list_members(shop)
         ),
-        within=60,
+        timeout=60,
         description="the rollouts",
     )
 
@@ -127,7 +127,7 @@ def test_list_is_matched_by_version_and_a_partial_change_is_retried(
     def set_rules(new_rules: list[dict[str, Any]], *, allowed: bool) -> None:
         shop.cluster.request("PATCH", role_path, {"rules": new_rules}, MERGE_PATCH)
         review = (shop.access, shop.namespace, "patch", "apps", "deployments", "worker")
-        eventually(lambda: client.is_allowed(*review) is allowed, within=10, description="the Role")
+        wait_until(lambda: client.is_allowed(*review) is allowed, timeout=10, description="the Role")
 
     only_web = {"apiGroups": ["apps"], "resources": ["deployments"], "resourceNames": ["web"], "verbs": ["patch"]}
     set_rules([*({**rule, "verbs": ["get", "list"]} for rule in rules), only_web], allowed=False)
@@ -166,7 +166,7 @@ def test_release_that_reached_one_member_is_suspected_and_rolled_back(
     bad_image = f"{APP}:1.2.0" if crashes else f"{APP}:1.1.0"
     shop.kubelet.broken[f"{APP}:1.2.0"] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
     deploy(shop, bad_image, (changed,), wait=not crashes)
-    stuck = eventually(lambda: poll(scenario).stuck_release, within=30, description="the stuck release")
+    stuck = wait_until(lambda: poll(scenario).stuck_release, timeout=30, description="the stuck release")
     assert (poll(scenario).live, rank_suspects(scenario.incident)[0].deployment) == (good, stuck)
     assert ("warning", "live") in [
         (finding.level, finding.code) for finding in shop.provider.check_connection(shop.access)
@@ -192,7 +192,7 @@ def test_release_whose_worker_crashes_from_the_start_goes_live(scenario: Scenari
     deploy(shop, f"{APP}:1.3.0", ("web", "report"))
     deploy(shop, f"{APP}-worker:1.3.0", ("worker",), wait=False)
 
-    eventually(lambda: poll(scenario).host_report.get("processes"), within=30, description="the crashing worker")
+    wait_until(lambda: poll(scenario).host_report.get("processes"), timeout=30, description="the crashing worker")
     environment = poll(scenario)
     assert (environment.live.version, environment.desired) == ("1.3.0", None)
     ((name, process),) = environment.host_report["processes"].items()
@@ -339,11 +339,11 @@ def test_flux_is_held_and_released_for_every_member(shop: Shop) -> None:
         shop.cluster.request("PATCH", get_path(shop, name), change, MERGE_PATCH)
     for action, revision, annotation in (("rollback", "1", "disabled"), ("promote", "2", None)):
         call = shop.plan_call(action, deployment=revision)
-        eventually(  # a hold is retried if it conflicts with a controller's status update
+        wait_until(  # a hold is retried if it conflicts with a controller's status update
             lambda call=call: (
                 shop.provider.apply(shop.access, call, shop.attempt_context).kind is OutcomeKind.SUCCEEDED
             ),
-            within=30,
+            timeout=30,
             description=action,
         )
         shop.wait_for_verification(call)

@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 
-from tests.acceptance.waiting import wait_until
 from tests.adapters.support.databases import connect_to, scratch_database
 from tests.database_cleanup import drop_database
+from tests.support.waiting import wait_until
 
 DATABASE_NAME = f"cleanup_{os.getpid()}"
 EXISTS_SQL = "SELECT 1 FROM pg_database WHERE datname = %s"
@@ -27,6 +27,10 @@ def test_drop_ends_own_session_and_waits_for_another_role() -> None:
         # Like an autovacuum worker, this session cannot be terminated by the test role.
         with psycopg.connect(os.environ["DATABASE_OWNER_URL"], dbname=DATABASE_NAME):
             drop = pool.submit(drop_database, admin, DATABASE_NAME)
-            wait_until(lambda: drop.done() or observer.execute(DROP_IS_RUNNING_SQL, [admin_pid]).fetchone())
+            wait_until(
+                lambda: drop.done() or observer.execute(DROP_IS_RUNNING_SQL, [admin_pid]).fetchone(),
+                timeout=120,
+                interval=0.05,
+            )
         drop.result()
         assert observer.execute(EXISTS_SQL, [DATABASE_NAME]).fetchone() is None

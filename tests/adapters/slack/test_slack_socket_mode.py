@@ -23,8 +23,9 @@ from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.simulators import Simulators
 from tests.adapters.conftest import Connect, Serve
 from tests.adapters.support.raw import respond_by_route, respond_with
-from tests.adapters.support.slack_socket_mode import TEAM, get_socket_state, wait_until
+from tests.adapters.support.slack_socket_mode import TEAM, get_socket_state
 from tests.providers.factories import ConnectionFactory
+from tests.support.waiting import wait_until
 
 BUTTON_PAYLOAD = {
     "type": "block_actions",
@@ -69,7 +70,7 @@ def listening(
     thread = threading.Thread(target=listen)
     thread.start()
     try:
-        wait_until(lambda: get_socket_state(simulators)["open"] == 1)
+        wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
         yield stop, errors
     finally:
         stop.set()
@@ -87,7 +88,7 @@ def test_envelope_is_handled_before_it_is_acknowledged(access: ConnectionConfig,
 
     with listening(simulators, access, handle_payload) as (_, errors):
         envelope = deliver(simulators, INTERACTIVE)
-        wait_until(lambda: is_acknowledged(simulators, envelope))
+        wait_until(lambda: is_acknowledged(simulators, envelope), timeout=10)
     assert (payloads, errors) == ([BUTTON_PAYLOAD], [])
     assert get_socket_state(simulators)["open"] == 0
 
@@ -100,7 +101,7 @@ def test_slash_command_has_type_and_large_payload_arrives_intact(
     with listening(simulators, access, lambda body: payloads.append(json.loads(body))):
         for command in (SLASH, large):
             envelope = deliver(simulators, command)
-            wait_until(lambda envelope=envelope: is_acknowledged(simulators, envelope))
+            wait_until(lambda envelope=envelope: is_acknowledged(simulators, envelope), timeout=10)
     assert [payload["type"] for payload in payloads] == ["slash_command"] * 2
     # The texts are "portal" and the 40,000-character one.
     assert [len(payload["text"]) for payload in payloads] == [6, 40_000]
@@ -112,7 +113,7 @@ def test_handler_error_closes_socket_without_acknowledging(access: ConnectionCon
 
     with listening(simulators, access, failing_handler) as (_, errors):
         envelope = deliver(simulators, INTERACTIVE)
-        wait_until(lambda: errors)
+        wait_until(lambda: errors, timeout=10)
     assert "ZeroDivisionError" in str(errors[0])
     assert not is_acknowledged(simulators, envelope)
 
@@ -120,7 +121,7 @@ def test_handler_error_closes_socket_without_acknowledging(access: ConnectionCon
 def test_refresh_request_closes_socket_cleanly(access: ConnectionConfig, simulators: Simulators) -> None:
     with listening(simulators, access, lambda body: None) as (_, errors):
         simulators.run_action("slack", "refresh", organisation=TEAM)
-        wait_until(lambda: get_socket_state(simulators)["open"] == 0)
+        wait_until(lambda: get_socket_state(simulators)["open"] == 0, timeout=10)
     assert errors == []
 
 
@@ -177,9 +178,9 @@ def test_sockets_open_for_configured_connections_and_deduplicate(
     supervisor = threading.Thread(target=listeners.run_listeners, args=(stop,))
     supervisor.start()
     try:
-        wait_until(lambda: get_socket_state(simulators)["open"] == 1)
+        wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
         envelopes = [deliver(simulators, INTERACTIVE) for _ in range(2)]
-        wait_until(lambda: all(is_acknowledged(simulators, envelope) for envelope in envelopes))
+        wait_until(lambda: all(is_acknowledged(simulators, envelope) for envelope in envelopes), timeout=10)
     finally:
         stop.set()
         supervisor.join(15)
@@ -212,9 +213,9 @@ def test_official_client_works_against_simulator(simulators: Simulators) -> None
     client.socket_mode_request_listeners.append(on_request)
     client.connect()
     try:
-        wait_until(lambda: get_socket_state(simulators)["open"] == 1)
+        wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
         envelope = deliver(simulators, INTERACTIVE)
-        wait_until(lambda: is_acknowledged(simulators, envelope))
+        wait_until(lambda: is_acknowledged(simulators, envelope), timeout=10)
     finally:
         client.close()
     assert (requests[0].type, requests[0].payload) == ("interactive", BUTTON_PAYLOAD)

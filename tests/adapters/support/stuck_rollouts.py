@@ -16,9 +16,9 @@ from apps.timeline.audit_log import SYSTEM
 from tests.adapters.cluster.conftest import Shop
 from tests.adapters.conftest import Serve
 from tests.adapters.support.raw import RawRequest, respond_with
-from tests.instance.watching import eventually
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.waiting import wait_until
 
 PLAYBOOK = (
     (PLAYBOOKS_DIR / "instant-rollback.yaml")
@@ -56,8 +56,8 @@ def connect(scenario: Scenario, shop: Shop, serve: Serve) -> Deployment:
     scenario.waits = True
     scenario.bad.version = "v0"  # the scenario's own release must not share a version with the cluster's
     scenario.bad.save(update_fields=["version"])
-    serving = eventually(
-        lambda: (live := poll(scenario).live) != scenario.bad and live, within=30, description="the live release"
+    serving = wait_until(
+        lambda: (live := poll(scenario).live) != scenario.bad and live, timeout=30, description="the live release"
     )
     Incident.objects.filter(pk=scenario.incident.pk).update(started_at=timezone.now())
     return mark_good(serving, by=scenario.rae, reason="It works")

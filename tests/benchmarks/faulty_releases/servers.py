@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.compose.engine import run_daemon
 from tests.compose.shell import read_tail, require_binaries, run
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 UNPACKED = Path(sys.prefix) / "programs" / "debian-faulty-releases"
 PACKAGES = ("prometheus", "varnish", "libvarnishapi3", "libjemalloc2")
@@ -89,7 +89,7 @@ def _run_server(program: str, options: Sequence[str], port: int, directory: Path
             with socket.socket() as client:
                 return client.connect_ex(("127.0.0.1", port)) == 0
 
-        eventually(is_listening, description=f"{program} to listen")
+        wait_until(is_listening, description=f"{program} to listen")
         yield
 
 

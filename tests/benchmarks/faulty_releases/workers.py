@@ -14,8 +14,8 @@ from tests.acceptance.client import PortalApi
 from tests.benchmarks.faulty_releases.portal import ENVIRONMENT
 from tests.compose.engine import PrivateEngine, run_daemon
 from tests.compose.shell import read_tail, run
-from tests.instance.watching import eventually
 from tests.runners.docker.host import TeamProject
+from tests.support.waiting import wait_until
 
 WORKING_SCRIPT = "trap exit TERM; while /busybox touch /shared/heartbeat; do /busybox sleep 2; done"
 CRASHING_SCRIPT = "/busybox sleep 5; exit 1"
@@ -62,7 +62,7 @@ def run_runner(api: PortalApi, workers: dict[str, WorkerProject], directory: Pat
     command, state_option = [sys.executable, "-I", "-S", str(zipapp_path)], f"--state-dir={directory / 'runner'}"
     run([*command, "enrol", f"--url={api.url}", state_option], stdin=runner["enrolment_token"])
     with run_daemon([*command, "run", f"--config={config_path}", state_option], log_path) as process:
-        eventually(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
+        wait_until(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
         assert process.poll() is None, read_tail(log_path)
         connection_ids = {}
         for name in workers:

@@ -14,7 +14,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.client.playbooks.conftest import API, REMOTE_URL, WEB, commit, git, write
-from tests.playbooks.conftest import api_client_for, browser_for
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def test_deletion_is_marked_once_and_not_pulled_back(playbook, deleted_file, rae
     assert list_marked() == ["api"]
     assert Event.objects.filter(kind="playbook.file_deleted").count() == 1
     for url in ("/playbooks/", "/playbooks/api/"):
-        assert "deleted in Git" in browser_for(rae).get(url).text
+        assert "deleted in Git" in sign_in(rae, force=True).get(url).text
 
 
 def test_only_a_new_commit_restores_the_file(playbook, deleted_file):
@@ -109,14 +109,14 @@ def test_partial_rejected_and_empty_pushes_mark_nothing(playbook, api_file):
 def test_portal_ignores_an_implausible_deletion(api_file, bot, fields):
     files = [{"path": "playbooks/web.yaml", "content": WEB}]
     body = {"files": files, "repository": REMOTE_URL, "commit": "a" * 40, "deleted": ["api"], "publish": True, **fields}
-    response = api_client_for(bot).post("/api/v1/playbook-files/pushes", body, content_type="application/json")
+    response = make_api_client(bot).post("/api/v1/playbook-files/pushes", body, content_type="application/json")
     assert response.status_code == 200
     assert list_marked() == []
 
 
 def test_unstorable_slug_is_rejected(bot):
     body = {"files": [{"path": "web.yaml", "content": WEB}], "deleted": ["\0"]}
-    response = api_client_for(bot).post("/api/v1/playbook-files/pushes", body, content_type="application/json")
+    response = make_api_client(bot).post("/api/v1/playbook-files/pushes", body, content_type="application/json")
     assert response.status_code == 422
 
 
@@ -124,13 +124,13 @@ def test_unstorable_slug_is_rejected(bot):
 def draft_api(request, bot):
     """An API client that may save drafts but not retire a playbook."""
     if request.param == "write_scope":
-        return api_client_for(bot, "write")
+        return make_api_client(bot, "write")
     role = create_role(
         bot.organisation, name="Editor", duties="", permission_codes=[EDIT_PLAYBOOKS, SEE_INTERNAL], by=SYSTEM
     )
     editor = PersonFactory(organisation=bot.organisation)
     assign_role(editor, role, by=SYSTEM)
-    return api_client_for(editor)
+    return make_api_client(editor)
 
 
 def test_marking_requires_permission_to_publish(api_file, draft_api):

@@ -25,8 +25,8 @@ from tests.client.playbooks.conftest import (
     list_contents,
     write,
 )
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.support.review_and_retirement import cast_review_vote
+from tests.support.clients import make_api_client, sign_in
 
 REVIEWED = WEB + "reviewers: [technical-lead]\n"
 
@@ -206,7 +206,7 @@ def test_forced_push_keeps_the_browser_draft(playbook, rae):
     assert list_contents() == [SLOWER, WEB]
     details = Event.objects.get(kind="playbook.force_pushed").details
     assert (details["replaced"], details["changed_by"]) == (1, ["Rae"])
-    assert b"/revisions/1/restoration/" in browser_for(rae).get("/playbooks/web/revisions/1/").content
+    assert b"/revisions/1/restoration/" in sign_in(rae, force=True).get("/playbooks/web/revisions/1/").content
 
 
 def test_restoring_the_pulled_text_is_still_an_edit(playbook, repository, mavericks, rae):
@@ -222,7 +222,7 @@ def test_restoring_the_pulled_text_is_still_an_edit(playbook, repository, maveri
 def test_draft_from_the_plain_api_counts_as_an_edit(playbook, rae):
     write(WEB)
     playbook("push")
-    api_client_for(rae).post("/api/v1/playbooks", SLOWER, content_type="application/yaml")
+    make_api_client(rae).post("/api/v1/playbooks", SLOWER, content_type="application/yaml")
     assert list_contents() == [WEB, SLOWER]
     assert get_conflict(playbook("push", "--json"))["changed_by"] == ["Rae"]
 

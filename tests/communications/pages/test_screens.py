@@ -12,7 +12,7 @@ from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.communications.support.templates import CONTENT, EDITOR_URL, author, published
 from tests.incidents.factories import IncidentFactory
-from tests.playbooks.support.in_browser import base_url, browser, sign_in
+from tests.playbooks.support.in_browser import base_url, browser, open_signed_in_page
 from tests.screens import PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
@@ -28,7 +28,7 @@ def assert_accessible(page):
 
 
 def test_template_is_previewed_while_typing(browser, base_url, author, published):
-    page = sign_in(browser, base_url, author)
+    page = open_signed_in_page(browser, base_url, author)
     page.goto(EDITOR_URL)
     publish = page.get_by_role("button", name="Review and publish")
     preview = page.locator("[data-channel]:visible")
@@ -49,7 +49,7 @@ def test_long_template_is_editable_without_javascript(browser, base_url, author)
     name = "W" * 120
     content = CONTENT.replace("Started", name).replace("Back", name).replace("Starting now", "W" * 200)
     lifecycle.create_draft(author.organisation, by=author, content=content)
-    page = sign_in(browser, base_url, author, "phone", java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, author, "phone", java_script_enabled=False)
     page.goto(EDITOR_URL)
     page.get_by_role("link", name=name).click()
     assert_usable_on_every_screen(page, page.get_by_role("button", name="Save draft"))
@@ -62,7 +62,7 @@ def test_long_template_is_editable_without_javascript(browser, base_url, author)
 
 def test_stakeholder_home_leads_with_the_latest_update(browser, base_url, open_status_page, incident, ian, stella):
     post_update(incident, by=ian, audience="stakeholder", text="Some links fail.", next_update_minutes=15)
-    page = sign_in(browser, base_url, stella)
+    page = open_signed_in_page(browser, base_url, stella)
     page.route("**/stream/*", lambda route: route.abort())
     page.goto("/")
     required = [
@@ -80,7 +80,7 @@ def test_status_pages_fit_many_long_incidents(browser, base_url, environment, am
     public_page.configure(environment.organisation, by=amy, open=True, intro="", names={environment.pk: "W" * 120})
     incidents = IncidentFactory.create_batch(20, environment=environment, title="W" * 200, externally_visible=True)
     post_update(incidents[-1], by=ian, audience="public", text="W" * 200)
-    page = sign_in(browser, base_url, stella, java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, stella, java_script_enabled=False)
     for path in ("/", incidents[-1].status_url, PAGE):
         page.goto(path)
         assert_usable_on_every_screen(page, page.get_by_role("heading", level=1))

@@ -23,9 +23,8 @@ from apps.releases.verification import accept_pages, is_known_good
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.error_baseline import run_url_check
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
-from tests.deployments.conftest import make_api_client
 from tests.detection.support.public_url import get_observation
+from tests.support.clients import make_api_client, sign_in
 from tests.timeline.consuming import consuming_events
 
 SHOP = "<title>Shop</title>" + "<p>A product</p>" * 300

@@ -22,8 +22,8 @@ from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.releases.tracking.reverification import verify_again
 from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
-from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import sign_in
 
 JOB = {"waiting_reason": "Job migrate is running.", "problem": "Service web has not started."}
 FAILED_JOB = JOB | {"stuck_reason": "Job migrate has exited with code 1."}

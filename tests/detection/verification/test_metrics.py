@@ -13,11 +13,10 @@ from apps.health import metrics
 from apps.health.models import VerificationSample
 from apps.providers import registry
 from rollback_portal.sdk.contract import CheckResult
-from tests.accounts.conftest import sign_in
-from tests.deployments.conftest import make_api_client
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.detection.support.public_url import get_observation
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 NO_DATA = CheckResult(None, "No data.")
 HEALTHY = {

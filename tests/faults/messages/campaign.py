@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -18,6 +18,7 @@ from tests.faults.campaign import UNCONSUMED_EVENTS_SQL
 from tests.faults.evidence import Violation
 from tests.faults.messages.scenarios import EVENT_KINDS, Action, Scenario, SeededBug
 from tests.faults.rig import WORKERS, Rig, Slot, running_rig
+from tests.support.waiting import wait_until
 
 PROCESSES = (*WORKERS, "web")
 TIMEOUT_SECONDS = 90.0  # of each wait, on a busy machine
@@ -77,12 +78,7 @@ def _list_emails(server: MailServer) -> list[dict[str, str]]:
     ]
 
 
-def _wait_until(condition: Callable[[], object], description: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"Timed out waiting for {description}.")
-        time.sleep(0.1)  # poll: other processes change the state
+# poll: other processes change the state
 
 
 class Driver:
@@ -115,7 +111,7 @@ class Driver:
         except httpx.TransportError:
             if trigger.exists():  # otherwise the web process died as intended
                 raise
-        _wait_until(self._list_dead, f"the crash in {scenario}")
+        wait_until(self._list_dead, description=f"the crash in {scenario}", timeout=TIMEOUT_SECONDS, interval=0.1)
         (name,) = self._list_dead()
         assert (trigger.exists(), self.rig.children[name].code) == (False, -signal.SIGKILL), self.rig.read_log(name)
         self.start([name])
@@ -124,7 +120,12 @@ class Driver:
 
     def wait_for_no_rows(self, sql: str) -> None:
         with self.rig.connect_database() as connection:
-            _wait_until(lambda: not connection.execute(sql).fetchone(), f"no rows from {sql}")
+            wait_until(
+                lambda: not connection.execute(sql).fetchone(),
+                description=f"no rows from {sql}",
+                timeout=TIMEOUT_SECONDS,
+                interval=0.1,
+            )
 
     def _list_dead(self) -> list[str]:
         return [name for name in PROCESSES if not self.rig.children[name].alive]

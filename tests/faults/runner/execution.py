@@ -18,6 +18,7 @@ from tests.faults.runner.proxy import Point, RunnerProxy
 from tests.faults.runner.site import BAD_RELEASE, GOOD_RELEASE, Site
 from tests.faults.watching import IDLE_STATES
 from tests.runners.processes import RunnerProcess
+from tests.support.waiting import wait_until
 
 ORGANISATION = ORGANISATIONS[0]
 OUTAGE_SECONDS, POLL_SECONDS = 3.0, 0.1
@@ -71,7 +72,12 @@ class RunnerExecution:
             self.site.hold_path.touch()
         self.evidence.approved_at = time.time()
         self._approve("success")
-        wait_for(self.site.read_executions if is_held_by_script else self.proxy.reached.is_set, "the job's point")
+        wait_until(
+            self.site.read_executions if is_held_by_script else self.proxy.reached.is_set,
+            description="the job's point",
+            timeout=TIMEOUT_SECONDS,
+            interval=POLL_SECONDS,
+        )
 
     def inject_fault(self) -> None:
         if self.case.fault:
@@ -92,7 +98,12 @@ class RunnerExecution:
         if self.case.fault is plant_double_execution:
             self.proxy.forges_grants = True
             replay_without_journal(self)
-            wait_for(lambda: len(self.site.read_executions()) > 1, "the planted execution")
+            wait_until(
+                lambda: len(self.site.read_executions()) > 1,
+                description="the planted execution",
+                timeout=TIMEOUT_SECONDS,
+                interval=POLL_SECONDS,
+            )
 
     def collect_evidence(self) -> RunEvidence:
         """Add the execution log and the portal's final report to the evidence."""
@@ -125,7 +136,7 @@ class RunnerExecution:
             is_held_by_freeze = self.case.fault is freeze and self.evidence.attempts[-1][1] == "not_sent"
             return is_held_by_freeze or self.evidence.run_state in IDLE_STATES
 
-        wait_for(is_settled, "the run to settle")
+        wait_until(is_settled, description="the run to settle", timeout=TIMEOUT_SECONDS, interval=POLL_SECONDS)
 
     def _read_report(self) -> None:
         """Read the run's state, and keep what the step reports whenever the run is idle."""
@@ -136,15 +147,6 @@ class RunnerExecution:
         self.evidence.run_state = run_state
         if run_state in IDLE_STATES:
             self.evidence.step_reports.append((read_at, step_state, message))
-
-
-def wait_for(condition: Callable[[], object], description: str) -> None:
-    """Poll until the condition holds. Raises TimeoutError."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"Timed out waiting for {description}.")
-        time.sleep(POLL_SECONDS)
 
 
 def kill_runner(execution: RunnerExecution) -> None:
@@ -170,7 +172,12 @@ def replay(execution: RunnerExecution) -> None:
         protocol.sign(replace(envelope, id="unlisted", job=unlisted_job), key),
     ]
     execution.proxy.inject_jobs([*altered_messages, message, message])
-    wait_for(lambda: "delivered before" in execution.runner.log, "the replayed job")
+    wait_until(
+        lambda: "delivered before" in execution.runner.log,
+        description="the replayed job",
+        timeout=TIMEOUT_SECONDS,
+        interval=POLL_SECONDS,
+    )
 
 
 def replay_without_journal(execution: RunnerExecution) -> None:

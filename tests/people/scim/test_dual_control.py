@@ -12,7 +12,6 @@ from apps.people.provisioning import NO_APPROVER_MESSAGE
 from apps.people.roles import directory_groups
 from apps.playbooks import lifecycle as playbooks
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.sso_flow import sign_in_with_sso
 from tests.accounts.support.scim import (
@@ -31,6 +30,7 @@ from tests.approvals.support.break_glass import enable_break_glass, end_waiting_
 from tests.errors import raises_code
 from tests.oidc.provider import Account
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.support.clients import sign_in
 
 
 @pytest.fixture(autouse=True)

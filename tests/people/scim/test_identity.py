@@ -20,7 +20,6 @@ from apps.people.sign_in import audit
 from apps.people.users import erasure, invite_links
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD
 from tests.accounts.sso_flow import sign_in_with_sso
 from tests.accounts.support.scim import (
@@ -35,6 +34,7 @@ from tests.accounts.support.scim import (
 )
 from tests.errors import raises_code
 from tests.oidc.provider import Account
+from tests.support.clients import make_api_client, sign_in
 
 ADDRESS = "sam@harbour.example"
 NEW_ADDRESS = "samuel@harbour.example"

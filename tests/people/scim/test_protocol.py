@@ -12,7 +12,6 @@ from scim2_tester import Status, check_server
 from apps.accounts.models import Person, ScimGroup, ScimUser
 from apps.timeline.models import Event
 from apps.web.rest_api import tokens
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.support.scim import (
     ENTERPRISE_SCHEMA,
     GROUP_SCHEMA,
@@ -23,6 +22,7 @@ from tests.accounts.support.scim import (
     replace,
     to_members,
 )
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.mark.slow

@@ -17,7 +17,6 @@ from apps.people.roles import directory_groups
 from apps.people.users import erasure, invitations, invite_links
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD
 from tests.accounts.support.scim import (
     SETTINGS_PATH,
@@ -30,6 +29,7 @@ from tests.accounts.support.scim import (
     to_members,
     vote,
 )
+from tests.support.clients import make_api_client, sign_in
 from tests.timeline.consuming import consuming_events
 
 

@@ -7,7 +7,6 @@ from apps.approvals.rules import has_other_approver
 from apps.core.exceptions import ForbiddenError
 from apps.people import provisioning
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scim import (
     SETTINGS_PATH,
@@ -21,6 +20,7 @@ from tests.accounts.support.scim import (
 )
 from tests.approvals.support.break_glass import end_waiting_period
 from tests.approvals.support.second_accounts import approve
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

@@ -16,12 +16,12 @@ from apps.accounts.authentication.reauthentication import SSO_AUTH_TIME_KEY
 from apps.accounts.models import Person
 from apps.people.sign_in import backchannel_logout
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.accounts.sso_flow import SSO_CALLBACK_PATH, sign_in_with_sso
 from tests.accounts.support.identity_providers import SIGN_OUT, build_logout_token
 from tests.accounts.support.second_factors import LOGIN, MFA_URL, enrol_totp, get_totp_code
 from tests.oidc.provider import Provider
+from tests.support.clients import sign_in
 
 
 @pytest.fixture(params=["totp", "recovery_code"])

@@ -15,11 +15,11 @@ from apps.people.roles import directory_groups
 from apps.people.sign_in import claims
 from apps.timeline.models import Event
 from rollback_portal import environment
-from tests.accounts.conftest import sign_in
 from tests.accounts.sso_flow import assert_sso_rejected, sign_in_with_sso, start_sso
 from tests.accounts.support.identity_providers import PASSKEY, SIGN_OUT, build_logout_token
 from tests.accounts.support.single_sign_on import TOKEN, get_role_slugs, map_group
 from tests.oidc.provider import CLIENT_ID, Provider
+from tests.support.clients import sign_in
 
 EMAIL = "rae@harbour.example"
 OVERAGE = {"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {"endpoint": "https://graph.example"}}}

@@ -11,9 +11,9 @@ from apps.accounts.models import Organisation, User
 from apps.core.exceptions import NotFoundError
 from apps.people.sign_in.first_administrator import create_link
 from apps.people.users import invitations, invite_links
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.accounts.support.set_up import FORM
+from tests.support.clients import sign_in
 
 WINNER, LOSER = "the faster request's choice", "the slower request's choice"
 

@@ -14,9 +14,9 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.incidents.factories import create_production_environment
+from tests.support.clients import sign_in
 
 REAUTH_URL = "/accounts/reauthenticate/"
 Action = tuple[str, dict[str, Any]]

@@ -16,9 +16,9 @@ from apps.accounts.authentication import mfa_policy
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import TokenFactory
 from tests.accounts.support.second_factors import enrol_totp, get_totp_code
+from tests.support.clients import make_api_client, sign_in
 
 MFA_SETUP_URL = "/profile/two-factor/"
 

@@ -14,9 +14,9 @@ from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.people.sign_in import mfa
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.accounts.support.second_factors import LOGIN, MFA_URL, REAUTH_URL, enrol_totp, get_totp_code, start_mfa_login
+from tests.support.clients import sign_in
 
 TOKEN = {"name": "pipeline", "scopes": ["read"], "days": "30"}
 

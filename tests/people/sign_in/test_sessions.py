@@ -19,10 +19,10 @@ from apps.accounts.authentication import sessions
 from apps.accounts.models import Person, Role, Token
 from apps.people.access import tokens
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, TokenFactory
 from tests.accounts.live_server import StreamListener, run_server
 from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.support.clients import sign_in
 
 LOGIN = "/accounts/login/"
 MAX_CLOSE_SECONDS = 5.0

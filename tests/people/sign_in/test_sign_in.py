@@ -22,9 +22,9 @@ from apps.accounts.models import Person, Token
 from apps.people.sign_in.allauth_adapter import EMAIL_THREAD_NAME
 from rollback_portal.environment import require_strong_secret_key
 from rollback_portal.instance.keys import SECRET_GENERATORS
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
 from tests.html import compact_html
+from tests.support.clients import sign_in
 
 LOGIN = "/accounts/login/"
 

@@ -12,9 +12,9 @@ from apps.accounts import lifecycle
 from apps.accounts.models import FailedSignIn, Person
 from apps.people.sign_in.audit import record_queued_failures
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
 from tests.accounts.support.second_factors import enrol_totp, start_mfa_login
+from tests.support.clients import sign_in
 
 LOGIN = "/accounts/login/"
 FIREFOX = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"

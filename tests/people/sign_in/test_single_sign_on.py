@@ -27,7 +27,6 @@ from apps.people.roles import directory_groups
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.browser import localhost_site, open_page
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.sso_flow import (
     SSO_CALLBACK_PATH,
     SSO_START_PATH,
@@ -39,6 +38,7 @@ from tests.accounts.sso_flow import (
 from tests.accounts.support.single_sign_on import TOKEN, get_role_slugs, map_group
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, KEY_ID, Account, Provider
 from tests.simulators.fixtures import send_request
+from tests.support.clients import make_api_client, sign_in
 
 
 def test_sso_is_offered_only_when_configured(oidc_provider: Provider, settings: Any, db: None) -> None:

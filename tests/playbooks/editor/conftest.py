@@ -10,8 +10,8 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from tests.accounts.factories import PersonFactory
 from tests.editor_pages import EditorPage
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 DRAFT_URL = "/playbooks/flush/draft/"
 CONTENT = """\
@@ -51,7 +51,7 @@ def kim(mavericks):
 
 
 def open_page(person, path=""):
-    return EditorPage(browser_for(person), DRAFT_URL + path)
+    return EditorPage(sign_in(person, force=True), DRAFT_URL + path)
 
 
 def read_content():

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.playbooks import library, lifecycle
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, open_page, read_content, read_draft
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("playbook")
 CHECKLISTS = "sections/checklists/"
@@ -21,9 +21,9 @@ def test_replaced_draft_with_the_same_number_is_not_published_unseen(rae, kim, p
     seen = library.find_latest_draft(playbook)
     lifecycle.discard(seen, by=kim)
     open_page(kim, "steps/2/").type({"with-prefix": "session:"})
-    assert seen.content_hash not in browser_for(rae).get("/playbooks/flush/revisions/2/").text
+    assert seen.content_hash not in sign_in(rae, force=True).get("/playbooks/flush/revisions/2/").text
     data = {"comment": "Assets.", "edits": 0, "content_hash": seen.content_hash}
-    assert browser_for(rae).post("/playbooks/flush/revisions/2/publication/", data).status_code == 409
+    assert sign_in(rae, force=True).post("/playbooks/flush/revisions/2/publication/", data).status_code == 409
 
 
 def test_unquoted_date_stays_text(rae):

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from apps.playbooks.models import Revision
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 DRAFT_URL = "/playbooks/portal-release-rollback/draft"
 YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\n"
@@ -31,7 +31,7 @@ def test_invalid_text_is_reported_with_line_and_preserved(
     mavericks: Any, rae: Any, text: str, expected_error: str
 ) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     preview = client.post("/playbooks/portal-release-rollback/preview/", {"content": text})
     assert preview.status_code == 200
     assert expected_error in preview.content.decode()
@@ -43,7 +43,7 @@ def test_invalid_text_is_reported_with_line_and_preserved(
 
 def test_ten_megabyte_body_returns_413(mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    response = browser_for(rae).post(f"{DRAFT_URL}/", {"content": "x" * 10_000_000})
+    response = sign_in(rae, force=True).post(f"{DRAFT_URL}/", {"content": "x" * 10_000_000})
     assert response.status_code == 413
 
 
@@ -56,7 +56,7 @@ def test_ten_megabyte_body_returns_413(mavericks: Any, rae: Any) -> None:
 )
 def test_malformed_fields_never_cause_500(mavericks: Any, rae: Any, path: str) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     malformed_fields = {
         "contacts-9999-name": "\x00",
         "contacts-0-url": "x",

@@ -10,10 +10,10 @@ from apps.playbooks import library
 from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Playbook
 from tests.approvals.baseline import approve_configuration
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, open_page, read_draft
-from tests.playbooks.support.in_browser import VIEWPORT_SIZES, base_url, browser, sign_in
+from tests.playbooks.support.in_browser import VIEWPORT_SIZES, base_url, browser, open_signed_in_page
 from tests.stories.cast import list_accessibility_issues
+from tests.support.clients import sign_in
 
 __all__ = ["base_url", "browser"]
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 @pytest.fixture
 def page(browser, base_url, playbook, rae):
-    return sign_in(browser, base_url, rae)
+    return open_signed_in_page(browser, base_url, rae)
 
 
 def expect_saved(page):
@@ -35,7 +35,7 @@ def list_items():
 def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, mavericks, rae, ivo):
     """Selecting a field counts as a click, unless it already has the focus."""
     approve_configuration()
-    page = sign_in(browser, base_url, rae)
+    page = open_signed_in_page(browser, base_url, rae)
     clicks = []
 
     def click(locator):
@@ -165,7 +165,7 @@ def test_expired_sign_in_keeps_the_text(page, base_url, rae, kim):
     page.get_by_role("link", name="Sign in again").click()
     page.wait_for_url("**/login/**")
     open_page(kim, "steps/1/").press(f"{DRAFT_URL}steps/1/move/?destination=3")
-    cookies = browser_for(rae).cookies
+    cookies = sign_in(rae, force=True).cookies
     page.context.add_cookies([{"name": name, "value": item.value, "url": base_url} for name, item in cookies.items()])
     page.goto(f"{DRAFT_URL}sections/about/")
     page.get_by_role("button", name="Restore changes").click()
@@ -196,7 +196,7 @@ def test_pages_are_accessible_and_responsive(page):
 
 
 def test_buttons_save_the_input_without_javascript(browser, base_url, playbook, rae):
-    page = sign_in(browser, base_url, rae, java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{DRAFT_URL}steps/1/")
     page.get_by_label("Step name").fill("Tell support")
     page.get_by_role("button", name="Move step 1 down").click()

@@ -12,8 +12,8 @@ from apps.playbooks.editor import sections
 from apps.playbooks.lifecycle import review
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, RoleFactory
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, has_draft, open_page, read_content, read_draft
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("playbook")
 PAGES = ["", "steps/1/", "steps/2/", "steps/3/", "sections/messages/"]
@@ -60,7 +60,7 @@ def test_autosaves_are_one_audit_event_per_author(rae, kim):
 
 
 def test_page_of_an_earlier_version_cannot_overwrite_the_draft(rae):
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert client.post(DRAFT_URL, {"content": CONTENT + "owner: A\n", "number": 1, "edits": ""}).status_code == 302
     assert client.post(DRAFT_URL, {"content": CONTENT + "owner: B\n", "number": 1, "edits": ""}).status_code == 409
     assert client.post(f"{DRAFT_URL}sections/about/", {"name": "B", "digest": "0"}).status_code == 409

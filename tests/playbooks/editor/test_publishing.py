@@ -19,8 +19,8 @@ from apps.playbooks.models import Document, Revision
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import ServiceFactory
 from tests.editor_pages import EditorPage
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.support.clients import make_api_client, sign_in
 
 URL = "/playbooks/portal-release-rollback"
 REVIEWED = MINIMAL_PLAYBOOK.replace("approvals:", "reviewers: [technical-lead]\napprovals:", 1)
@@ -46,7 +46,7 @@ def published(rae: Person) -> Revision:
 @pytest.mark.parametrize("path", ["draft/", "draft/steps/1/", "draft/sections/about/", "draft/sections/checklists/"])
 def test_every_tab_continues_to_publication(published: Revision, rae: Person, path: str) -> None:
     lifecycle.restore(published, by=rae)
-    page = EditorPage(browser_for(rae), f"{URL}/{path}")
+    page = EditorPage(sign_in(rae, force=True), f"{URL}/{path}")
     assert 'value="publish"' in page.response.text
     assert page.press(operation="publish") == 200
     assert page.url == f"{URL}/revisions/2/"
@@ -56,7 +56,7 @@ def test_every_tab_continues_to_publication(published: Revision, rae: Person, pa
 def test_new_playbook_is_published_without_typing(rae: Person) -> None:
     for role in ("founder", "client-success-lead"):  # an approver role without members is a warning
         PersonFactory(organisation=rae.organisation, roles=[role])
-    browser = browser_for(rae)
+    browser = sign_in(rae, force=True)
     browser.post("/playbooks/drafts/", {"content": MINIMAL_PLAYBOOK})
     form = browser.get(f"{URL}/revisions/1/").context["form"]
     browser.post(f"{URL}/revisions/1/publication/", {name: form[name].value() for name in ("comment", "edits")})
@@ -65,7 +65,7 @@ def test_new_playbook_is_published_without_typing(rae: Person) -> None:
 
 @pytest.mark.parametrize("name", ["x" * 300, ""], ids=["too-long", "empty"])
 def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person, name: str) -> None:
-    page = EditorPage(browser_for(rae), f"{URL}/draft/sections/about/")
+    page = EditorPage(sign_in(rae, force=True), f"{URL}/draft/sections/about/")
     assert page.fill({"name": name}).press(operation="publish") == 422
     assert (page["name"], Revision.objects.count()) == (name, 1)
 
@@ -73,7 +73,7 @@ def test_invalid_input_is_kept_when_publishing(published: Revision, rae: Person,
 def test_concurrent_edit_keeps_description_and_publishes_nothing(published: Revision, rae: Person) -> None:
     draft = lifecycle.restore(published, by=rae)
     lifecycle.revise(draft, by=rae, content=MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"'), edits=0)
-    response = browser_for(rae).post(f"{URL}/revisions/2/publication/", {"comment": "Mine", "edits": 0})
+    response = sign_in(rae, force=True).post(f"{URL}/revisions/2/publication/", {"comment": "Mine", "edits": 0})
     assert (response.status_code, Revision.objects.get(number=2).state) == (409, "draft")
     assert [response.context["form"][name].value() for name in ("comment", "edits")] == ["Mine", 1]
 
@@ -95,7 +95,7 @@ def test_source_document_states_what_the_import_left_open(
     document = Document.objects.create(organisation=rae.organisation, name="a.md", import_report=import_report)
     lifecycle.create_draft(rae.organisation, by=rae, content=MINIMAL_PLAYBOOK, document=document)
     for path in ("draft/", "revisions/1/"):
-        html = browser_for(rae).get(f"{URL}/{path}").content.decode()
+        html = sign_in(rae, force=True).get(f"{URL}/{path}").content.decode()
         assert [text for text in expected_texts if text not in html] == []
 
 
@@ -110,13 +110,13 @@ def in_review(published: Revision, rae: Person, tess: Person) -> Revision:
 
 
 def test_review_is_offered_if_reviewers_are_required(published: Revision, rae: Person, tess: Person) -> None:
-    page = EditorPage(browser_for(rae), f"{URL}/draft/")
+    page = EditorPage(sign_in(rae, force=True), f"{URL}/draft/")
     page.fill({"content": REVIEWED}).press(operation="publish")
     assert "Request review of revision 2" in page.text
 
 
 def test_review_and_awaited_role_are_shown_everywhere(in_review: Revision, rae: Person) -> None:
-    browser, client = browser_for(rae), api_client_for(rae)
+    browser, client = sign_in(rae, force=True), make_api_client(rae)
     urls = ["/playbooks/", *(f"{URL}/{path}" for path in ("", "revisions/2/", *TAB_PATHS))]
     assert [url for url in urls if b"waiting for technical lead" not in browser.get(url).content.lower()] == []
     api_objects = [
@@ -131,13 +131,13 @@ def test_review_and_awaited_role_are_shown_everywhere(in_review: Revision, rae: 
 
 
 def test_linked_page_and_request_page_show_diff_beside_approve(in_review: Revision, rae: Person, tess: Person) -> None:
-    approval_request, reviewer = review.get_open_requests(in_review).get(), browser_for(tess)
+    approval_request, reviewer = review.get_open_requests(in_review).get(), sign_in(tess, force=True)
     request_url = f"/approvals/{approval_request.pk}/"
     for url in (approval_request.url, request_url):
         response = reviewer.get(url)
         assert b"difference-lines" in response.content
         assert f'name="content_hash" value="{approval_request.content_hash}"' in response.content.decode()
-    assert not browser_for(rae).get(approval_request.url).context["permission"]
+    assert not sign_in(rae, force=True).get(approval_request.url).context["permission"]
     lifecycle.discard(in_review, by=rae)
     assert reviewer.get(request_url).context["section"] is None
 
@@ -149,7 +149,7 @@ def test_revision_page_hides_approvals_from_user_who_may_not_view_the_request(in
     role.save()
     Grant.objects.create(organisation=organisation, role=role, permission_codes=[SEE, SEE_INTERNAL], service=service)
     grants.sync_permissions([role])
-    browser = browser_for(PersonFactory(organisation=organisation, roles=["shop-crew"]))
+    browser = sign_in(PersonFactory(organisation=organisation, roles=["shop-crew"]), force=True)
     approval_request = review.get_open_requests(in_review).get()
     assert browser.get(f"/approvals/{approval_request.pk}/").status_code == 403
     response = browser.get(approval_request.url)
@@ -162,7 +162,7 @@ def test_edit_withdraws_review_so_that_shown_content_cannot_be_approved(
 ) -> None:
     shown_request = review.get_open_requests(in_review).get()
     edited = lifecycle.revise(in_review, by=rae, content=REVIEWED.replace('"share:"', '"share:a:"'), edits=0)
-    assert browser_for(rae).get(f"{URL}/draft/").context["last_review_state"] == "void"
+    assert sign_in(rae, force=True).get(f"{URL}/draft/").context["last_review_state"] == "void"
     lifecycle.publish(edited, by=rae, comment="Why")
     for approval_request in (shown_request, review.get_open_requests(edited).get()):
         with pytest.raises(ApplicationError):

@@ -12,10 +12,10 @@ from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
 from tests.editor_pages import EditorPage
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.editor_forms import build_query_dict
+from tests.support.clients import sign_in
 
 SECTIONS_URL = "/playbooks/portal-release-rollback/draft/sections"
 APPROVALS = sections.SECTIONS_BY_SLUG["agreement"]
@@ -39,13 +39,13 @@ def published_revision(mavericks: Any) -> Revision:
 
 
 def test_section_is_saved_to_draft(published_revision: Revision, rae: Any) -> None:
-    page = EditorPage(browser_for(rae), f"{SECTIONS_URL}/agreement/")
+    page = EditorPage(sign_in(rae, force=True), f"{SECTIONS_URL}/agreement/")
     assert page.fill({"approvals-due_minutes": 7}).press(operation="save") == 200
     assert Revision.objects.get(number=2).content == MINIMAL_PLAYBOOK.replace("due_minutes: 5", "due_minutes: 7")
 
 
 def test_field_error_is_shown_and_input_is_preserved(published_revision: Revision, rae: Any) -> None:
-    page = EditorPage(browser_for(rae), f"{SECTIONS_URL}/about/")
+    page = EditorPage(sign_in(rae, force=True), f"{SECTIONS_URL}/about/")
     page.press(add_row="contacts")
     assert page.fill({"contacts-0-name": "Payments", "contacts-0-email": "nowhere"}).press(operation="save") == 422
     assert "single email address" in page.response.context["form"].errors["contacts-0-email"][0]
@@ -57,7 +57,7 @@ def test_field_error_is_shown_and_input_is_preserved(published_revision: Revisio
 def test_rows_can_be_added_and_removed(mavericks: Any, rae: Any) -> None:
     draft = RevisionFactory(organisation=mavericks, content=FULL_PLAYBOOK)
     phases = parse(FULL_PLAYBOOK).verification
-    page = EditorPage(browser_for(rae), "/playbooks/everything/draft/sections/afterwards/")
+    page = EditorPage(sign_in(rae, force=True), "/playbooks/everything/draft/sections/afterwards/")
     assert page.press(add_row="verification") == 200
     assert len(page.response.context["form"].layout[0].rows) == len(phases) + 1
     assert page.press(remove_row="verification-0") == 200

@@ -13,8 +13,8 @@ from apps.playbooks.editor import conversion, conversion_choices, drafts, step_o
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from tests.html import compact_html
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import sign_in
 
 STEPS_URL = "/playbooks/shop/draft/steps"
 PLAYBOOK = """\
@@ -65,7 +65,7 @@ def post(client: Client, playbook: Playbook, path: str, **data: Any) -> Any:
 
 
 def test_offer_converts_in_place_and_keeps_safeguards_and_comments(playbook: Playbook, rae: Any) -> None:
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert compact_html(client.get(f"{STEPS_URL}/1/")).count('value="offer:hosting.rollback"') == 1
     response = post(client, playbook, "1/conversion", action="offer:hosting.rollback")
     assert response.headers["Location"] == f"{STEPS_URL}/1/"
@@ -89,7 +89,10 @@ def test_offer_removes_the_steps_that_it_covers_and_undo_restores_them(mavericks
         "  - {name: Reset, manual: Run `git reset --hard v1`., risk: destructive}\n"
         "  - {name: Start, manual: Run `docker compose up -d`. Pin the tag.}\n"
     )
-    playbook, client = RevisionFactory(organisation=mavericks, content=text, published=True).playbook, browser_for(rae)
+    playbook, client = (
+        RevisionFactory(organisation=mavericks, content=text, published=True).playbook,
+        sign_in(rae, force=True),
+    )
     response = post(client, playbook, "4/conversion", action="offer:hosting.rollback")
     assert response.headers["Location"] == f"{STEPS_URL}/3/"
     banner, look, action, pin = parse(get_text(playbook)).steps
@@ -101,7 +104,7 @@ def test_offer_removes_the_steps_that_it_covers_and_undo_restores_them(mavericks
 
 
 def test_action_absorbs_adjacent_steps_and_undo_restores_them(playbook: Playbook, rae: Any) -> None:
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     response = post(client, playbook, "3/conversion", action="use:hosting.rollback", absorb=[2, 4], name="Verify")
     assert [step.name for step in parse(get_text(playbook)).steps] == [
         "Run the command",
@@ -119,7 +122,10 @@ def test_action_absorbs_adjacent_steps_and_undo_restores_them(playbook: Playbook
 
 def test_undo_follows_a_moved_step_and_removes_only_its_own_inputs(mavericks: Any, rae: Any) -> None:
     text = PLAYBOOK.replace("kubectl rollout undo deployment/web", "kubectl scale deployment/web --replicas=<COUNT>")
-    playbook, client = RevisionFactory(organisation=mavericks, content=text, published=True).playbook, browser_for(rae)
+    playbook, client = (
+        RevisionFactory(organisation=mavericks, content=text, published=True).playbook,
+        sign_in(rae, force=True),
+    )
     post(client, playbook, "1/conversion", action="offer:hosting.scale")
     assert parse(get_text(playbook)).inputs
     post(client, playbook, "1/move", destination="2")
@@ -147,7 +153,7 @@ def test_steps_that_cannot_be_absorbed(playbook: Playbook, rae: Any, position: i
 def test_risk_must_be_accepted_for_the_selected_action(
     playbook: Playbook, rae: Any, position: int, action: str
 ) -> None:
-    client, path = browser_for(rae), f"{position}/conversion"
+    client, path = sign_in(rae, force=True), f"{position}/conversion"
     for confirm in ([], ["on"], ["use:database.restore"]):
         assert post(client, playbook, path, action=action, confirm=confirm).status_code == 422
     assert not playbook.revisions.filter(state="draft").exists()
@@ -157,7 +163,10 @@ def test_risk_must_be_accepted_for_the_selected_action(
 
 def test_destructive_offer_has_no_one_click_button(mavericks: Any, rae: Any) -> None:
     text = PLAYBOOK.replace("kubectl rollout undo deployment/web", "redis-cli flushall")
-    playbook, client = RevisionFactory(organisation=mavericks, content=text, published=True).playbook, browser_for(rae)
+    playbook, client = (
+        RevisionFactory(organisation=mavericks, content=text, published=True).playbook,
+        sign_in(rae, force=True),
+    )
     [offer] = conversion_choices.list_offers(parse(text).steps[0])
     assert offer.is_destructive
     html = compact_html(client.get(f"{STEPS_URL}/1/"))
@@ -168,7 +177,7 @@ def test_destructive_offer_has_no_one_click_button(mavericks: Any, rae: Any) -> 
 
 
 def test_stale_or_invalid_request_changes_nothing(playbook: Playbook, rae: Any) -> None:
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert client.post(f"{STEPS_URL}/2/conversion/", {"digest": "stale", "action": "check"}).status_code == 409
     assert post(client, playbook, "6/conversion", action="check").status_code == 302
     assert post(client, playbook, "99/conversion", action="check").status_code == 404
@@ -198,5 +207,5 @@ def test_every_replacement_gives_a_parseable_step() -> None:
 
 def test_conversion_does_not_overwrite_a_concurrent_edit(playbook: Playbook, rae: Any, ada: Any) -> None:
     edited = drafts.save(playbook, by=ada, base=PLAYBOOK, content=PLAYBOOK.replace("**Deployments**", "**Releases**"))
-    post(browser_for(rae), playbook, "2/conversion", action="check", base=PLAYBOOK)
+    post(sign_in(rae, force=True), playbook, "2/conversion", action="check", base=PLAYBOOK)
     assert get_text(playbook) == edited

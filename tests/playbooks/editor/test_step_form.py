@@ -11,12 +11,12 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
 from tests.adapters.support.foreign import register
 from tests.editor_pages import EditorPage
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.editor.conftest import CONTENT, open_page, read_content, read_draft
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.editor_forms import change_step
 from tests.playbooks.support.shipped import load_shipped
+from tests.support.clients import sign_in
 
 TEXTS = [MINIMAL_PLAYBOOK, standardise_text(FULL_PLAYBOOK), *(playbook.text for playbook in load_shipped())]
 PLAYBOOK_URL = "/playbooks/portal-release-rollback"
@@ -24,7 +24,7 @@ PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 
 def test_cleared_field_is_removed_and_other_parameters_are_kept(mavericks, rae):
     RevisionFactory(organisation=mavericks, content=FULL_PLAYBOOK)
-    page = EditorPage(browser_for(rae), "/playbooks/everything/draft/steps/1/")
+    page = EditorPage(sign_in(rae, force=True), "/playbooks/everything/draft/steps/1/")
     assert page.type({"gives_up_seconds": "", "with-prefix": "a: b\r\nc"}) == 200
     step = parse(Revision.objects.get().content).steps[0]
     assert step.timeout_seconds is None
@@ -50,7 +50,7 @@ def test_step_form_saves_changes_to_draft(rae):
 
 def test_check_and_message_steps_have_specific_fields(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = EditorPage(browser_for(rae), f"{PLAYBOOK_URL}/draft/steps/4/")
+    page = EditorPage(sign_in(rae, force=True), f"{PLAYBOOK_URL}/draft/steps/4/")
     assert page.type({"path": "/health", "status": 204, "within_seconds": 30}) == 200
     check = parse(Revision.objects.get(number=2).content).steps[3].check
     assert (check.path, check.status, check.within_seconds) == ("/health", 204, 30)
@@ -72,7 +72,7 @@ def test_form_for_removed_step_does_not_overwrite_another(rae, kim):
 
 def test_every_kind_of_step_has_a_form(mavericks, rae):
     """Open one step of each kind that the example and built-in playbooks use."""
-    client, seen_kinds = browser_for(rae), set()
+    client, seen_kinds = sign_in(rae, force=True), set()
     for number, text in enumerate(TEXTS):
         positions = {get_form_kind(step): position for position, step in enumerate(parse(text).steps, 1)}
         if positions.keys() <= seen_kinds:
@@ -96,7 +96,7 @@ def test_provider_check_form_has_field_per_parameter(mavericks, rae, monkeypatch
     check_yaml = "use: metrics.loss_share, with: {window_minutes: 5, below: 1}"
     text = MINIMAL_PLAYBOOK.replace("path: /api/health, status: 200", check_yaml)
     RevisionFactory(organisation=mavericks, content=text, published=True)
-    page = EditorPage(browser_for(rae), f"{PLAYBOOK_URL}/draft/steps/4/")
+    page = EditorPage(sign_in(rae, force=True), f"{PLAYBOOK_URL}/draft/steps/4/")
     assert "Foreign check: Share of failed requests" in page.text
     assert "Upper threshold" in page.text
     assert page.type({"with-window_minutes": "10", "with-below": "0.5", "with-above": "0"}) == 200

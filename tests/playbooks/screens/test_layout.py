@@ -8,7 +8,7 @@ from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.models import Playbook
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
-from tests.playbooks.support.in_browser import PLAYBOOK_URL, base_url, browser, sign_in
+from tests.playbooks.support.in_browser import PLAYBOOK_URL, base_url, browser, open_signed_in_page
 from tests.screens import (
     DESKTOP_SCREEN,
     SMALL_PHONE_SCREEN,
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 def test_actions_stay_in_view_and_enter_saves(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, base_url, rae)
+    page = open_signed_in_page(browser, base_url, rae)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     publish_button = page.get_by_role("button", name="Review and publish")
     name_field = page.get_by_label("Step name")
@@ -49,7 +49,7 @@ def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, maverick
     name = "W" * MAX_NAME_LENGTH
     steps = "".join(f"  - {{name: {name[:-2]}{number}, manual: {name}}}\n" for number in range(60))
     lifecycle.create_draft(mavericks, by=rae, content=f"version: 1\nslug: shop\nname: {name}\nsteps:\n{steps}")
-    page = sign_in(browser, base_url, rae)
+    page = open_signed_in_page(browser, base_url, rae)
     for path in ("", "shop/", "shop/revisions/1/", "shop/draft/steps/60/conversion/", "shop/draft/steps/60/"):
         page.goto(f"/playbooks/{path}")
         assert_usable_on_every_screen(page, page.locator("main .button-primary"))
@@ -58,7 +58,7 @@ def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, maverick
 def test_only_rows_with_errors_are_expanded(browser, base_url, mavericks, rae):
     triggers = "triggers:\n  - {text: Errors rise}\n  - {text: Pages are slow}\n"
     lifecycle.create_draft(mavericks, by=rae, content=MINIMAL_PLAYBOOK + triggers)
-    page = sign_in(browser, base_url, rae, java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, rae, java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/sections/use/")
     page.locator("summary", has_text="Pages are slow").click()
     page.locator("[name=triggers-1-for_minutes]").fill("-1")
@@ -69,7 +69,7 @@ def test_only_rows_with_errors_are_expanded(browser, base_url, mavericks, rae):
 
 def test_dialogs_work_on_a_phone_without_javascript(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
+    page = open_signed_in_page(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     page.get_by_role("button", name="Add step").click()
     page.get_by_role("dialog").locator("[name=step_type]").first.click()

@@ -15,9 +15,9 @@ from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text.writer import emit
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.playbooks.conftest import browser_for
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.support.connections import connect
+from tests.support.clients import sign_in
 
 CREATE_URL = "/playbooks/drafts/"
 
@@ -59,7 +59,7 @@ def test_every_starter_fits_the_connections(ada: Any, providers: dict[str, str],
 
 def test_name_and_starting_point_create_a_draft_and_open_its_first_step(rae: Any) -> None:
     ServiceFactory(organisation=rae.organisation, slug="shop")
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert '<option value="shop" selected>' in client.get("/playbooks/new/").content.decode()
     page = client.post(CREATE_URL, {"name": "Restore: café", "service": "shop", "starting_point": "data"}, follow=True)
     assert page.redirect_chain == [("/playbooks/restore-cafe/draft/steps/1/", 302)]
@@ -69,7 +69,7 @@ def test_name_and_starting_point_create_a_draft_and_open_its_first_step(rae: Any
 
 
 def test_slug_is_unique_and_never_reserved(rae: Any) -> None:
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     slugs = [("New", "new-2"), ("откат", "playbook"), ("回滚", "playbook-2"), ("_1", "1"), ("x" * 120, "x" * 54)]
     for name, slug in slugs:
         response = client.post(CREATE_URL, {"name": name, "starting_point": "blank"})
@@ -78,7 +78,7 @@ def test_slug_is_unique_and_never_reserved(rae: Any) -> None:
 
 def test_invalid_input_creates_nothing(rae: Any, mallory: Any) -> None:
     ServiceFactory(organisation=mallory.organisation, slug="theirs")
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     assert "theirs" not in client.get("/playbooks/new/").content.decode()
     for field, value in [("name", " "), ("name", "a\nb"), ("service", "theirs"), ("starting_point", "other")]:
         response = client.post(CREATE_URL, {"name": "Shop", "starting_point": "release", field: value})
@@ -87,7 +87,7 @@ def test_invalid_input_creates_nothing(rae: Any, mallory: Any) -> None:
 
 
 def test_yaml_creates_a_draft_and_is_kept_on_an_error(rae: Any) -> None:
-    client = browser_for(rae)
+    client = sign_in(rae, force=True)
     response = client.post(CREATE_URL, {"content": MINIMAL_PLAYBOOK})
     assert response.headers["Location"] == "/playbooks/portal-release-rollback/draft/"
     for content, status, message in [(MINIMAL_PLAYBOOK, 409, "already exists"), ("version: 1\nnmae: x", 422, "Line 2")]:

@@ -21,7 +21,6 @@ from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions.requests import request_adoption
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning.backup_choices import fetch_backups
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.editor_pages import OpenForm
@@ -29,6 +28,7 @@ from tests.playbooks.support.suggestions import publish_suggestion
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.support.hosts import declare_incident
 from tests.rollbacks.time_travel import backdate_run
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("transactional_db", "fast_engine")
 MAX_ROUNDS = 60

@@ -13,7 +13,6 @@ from apps.providers.models import Connection
 from apps.providers.registry import list_providers
 from apps.rollbacks.advice import list_remedies
 from apps.rollbacks.planning import list_available, select_default_playbook, select_only_applicable
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.editor_pages import OpenForm
@@ -21,6 +20,7 @@ from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.connections import connect
 from tests.playbooks.support.suggestions import publish_suggestion
 from tests.rollbacks.support.hosts import declare_incident
+from tests.support.clients import sign_in
 
 STARTING_POINTS = {"flags": "flags", "database": "data", "data": "data", "code": "revert"}
 CONNECTIONS = [

@@ -11,7 +11,7 @@ from playwright.sync_api import Browser, Page
 from apps.accounts.models import Person
 from tests.accounts.browser import localhost_site
 from tests.chromium import shared_browser
-from tests.playbooks.conftest import browser_for as signed_in
+from tests.support.clients import sign_in
 
 PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 VIEWPORT_SIZES = {"desktop": (1440, 900), "phone": (360, 640)}
@@ -32,10 +32,12 @@ def base_url(settings: Any) -> Iterator[str]:
         yield url
 
 
-def sign_in(browser: Browser, url: str, person: Person, size: str = "desktop", **context_options: Any) -> Page:
+def open_signed_in_page(
+    browser: Browser, url: str, person: Person, size: str = "desktop", **context_options: Any
+) -> Page:
     """Return a page signed in as the person; uses a cookie because the home page's stream needs a real server."""
     width, height = VIEWPORT_SIZES[size]
     context = browser.new_context(viewport={"width": width, "height": height}, base_url=url, **context_options)
-    cookies = signed_in(person).cookies
+    cookies = sign_in(person, force=True).cookies
     context.add_cookies([{"name": name, "value": cookie.value, "url": url} for name, cookie in cookies.items()])
     return context.new_page()

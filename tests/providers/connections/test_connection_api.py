@@ -10,7 +10,8 @@ from apps.providers.models import Connection
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.connection_api import api_client_for, post
+from tests.providers.support.connection_api import post
+from tests.support.clients import make_api_client
 
 pytestmark = pytest.mark.usefixtures("allow_loopback")
 
@@ -31,7 +32,7 @@ def team(db: None, settings: Any) -> Organisation:
 
 @pytest.fixture
 def admin(team: Organisation) -> Client:
-    return api_client_for(PersonFactory(organisation=team, roles=["admin"]))
+    return make_api_client(PersonFactory(organisation=team, roles=["admin"]))
 
 
 def test_provider_list_describes_fields_and_actions(admin: Client) -> None:
@@ -129,12 +130,12 @@ def test_both_permission_and_token_scope_are_required(team: Organisation) -> Non
     stakeholder = PersonFactory(organisation=team, roles=["stakeholder"])
     administrator = PersonFactory(organisation=team, roles=["admin"])
 
-    assert post(api_client_for(commander), "/connections", CONNECTION_PAYLOAD).status_code == 403
+    assert post(make_api_client(commander), "/connections", CONNECTION_PAYLOAD).status_code == 403
     assert (
-        post(api_client_for(administrator, "write"), "/connections", CONNECTION_PAYLOAD).json()["code"]
+        post(make_api_client(administrator, "write"), "/connections", CONNECTION_PAYLOAD).json()["code"]
         == "scope_missing"
     )
-    assert api_client_for(stakeholder).get("/api/v1/connections").status_code == 403
+    assert make_api_client(stakeholder).get("/api/v1/connections").status_code == 403
 
 
 @pytest.mark.parametrize("name", ["place", "group"])

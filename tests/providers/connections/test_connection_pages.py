@@ -13,7 +13,8 @@ from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.connection_pages import client_for, page_text
+from tests.providers.support.connection_pages import page_text
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("allow_loopback")
 
@@ -28,7 +29,7 @@ def team(db: None, settings: Any) -> Organisation:
 
 @pytest.fixture
 def admin(team: Organisation) -> Client:
-    return client_for(PersonFactory(organisation=team, roles=["admin"]))
+    return sign_in(PersonFactory(organisation=team, roles=["admin"]))
 
 
 def build_form_data(simulators: Simulators, **overrides: str) -> dict[str, str]:
@@ -201,7 +202,7 @@ def test_other_organisation_connections_return_404(admin: Client) -> None:
 
 
 def test_commander_can_check_but_not_manage_connections(team: Organisation, simulators: Simulators) -> None:
-    commander = client_for(PersonFactory(organisation=team, roles=["incident-commander"]))
+    commander = sign_in(PersonFactory(organisation=team, roles=["incident-commander"]))
     connection = ConnectionFactory(organisation=team, simulators=simulators)
 
     assert commander.post(f"/connections/{connection.pk}/checks/").status_code == 302
@@ -213,7 +214,7 @@ def test_commander_can_check_but_not_manage_connections(team: Organisation, simu
 
 
 def test_stakeholder_cannot_list_connections(team: Organisation) -> None:
-    stakeholder = client_for(PersonFactory(organisation=team, roles=["stakeholder"]))
+    stakeholder = sign_in(PersonFactory(organisation=team, roles=["stakeholder"]))
 
     assert stakeholder.get("/connections/").status_code == 403
 

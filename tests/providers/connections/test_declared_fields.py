@@ -15,10 +15,10 @@ from apps.providers.connections.validate import clean_fields
 from apps.providers.models import Connection
 from apps.providers.views.forms import ConnectionForm, EditConnectionForm
 from rollback_portal.sdk.declarations import Field
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.support.foreign import ForeignProvider, register, running_vendor
 from tests.db_snapshots import shared_rows
+from tests.support.clients import sign_in
 
 PRIVATE_KEY = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----"
 VALID_SETTINGS = {

@@ -9,7 +9,8 @@ from apps.accounts.models import Organisation
 from apps.providers.models import Connection
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.providers.support.connection_pages import client_for, page_text
+from tests.providers.support.connection_pages import page_text
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("allow_loopback")
 MONITORING = ("sentry", "prometheus", "posthog", "datadog", "alertmanager", "grafana")
@@ -23,7 +24,7 @@ def team(db: None, settings: Any) -> Organisation:
 
 @pytest.fixture
 def admin(team: Organisation) -> Client:
-    return client_for(PersonFactory(organisation=team, roles=["admin"]))
+    return sign_in(PersonFactory(organisation=team, roles=["admin"]))
 
 
 def build_form_data(simulators: Simulators, slug: str) -> dict[str, str]:

@@ -10,11 +10,10 @@ import pytest
 from apps.accounts.models import Organisation
 from apps.providers.models import Connection
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.support.foreign import FakeVendor, running_vendor
-from tests.playbooks.conftest import api_client_for
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 RATE_CHECK = {"check": "loss_share", "parameters": {"window_minutes": 5, "below": 1}}
 RATE_FORM_DATA = {
@@ -48,7 +47,7 @@ def connection(vendor: FakeVendor, team: Organisation) -> Connection:
 
 def post_check(team: Organisation, connection: Connection, body: Any, role: str = "incident-commander") -> Any:
     """Run a check through the API as a user with this role."""
-    client = api_client_for(PersonFactory(organisation=team, roles=[role]))
+    client = make_api_client(PersonFactory(organisation=team, roles=[role]))
     return client.post(f"/api/v1/connections/{connection.pk}/check-runs", body, content_type="application/json")
 
 

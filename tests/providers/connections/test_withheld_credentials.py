@@ -25,13 +25,13 @@ from apps.providers.runners import lifecycle as runners
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.support.raw import respond_with
 from tests.conventions.sources import ROOT
 from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 from tests.runners.records import create_enrolled_runner, set_last_seen
+from tests.support.clients import make_api_client, sign_in
 
 migration = import_module("apps.providers.migrations.0007_credentials_destination")
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("allow_loopback")]

@@ -10,12 +10,12 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.detection.models import Alert
 from apps.providers.models import Connection, Receipt, RejectedDelivery
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.connection_api import api_client_for, post
+from tests.providers.support.connection_api import post
 from tests.providers.support.generic_webhook import FIRING, SECRET, create_monitor, deliver
 from tests.providers.support.webhook_mapping import UPTIME_KUMA_MAPPING, build_kuma_body
+from tests.support.clients import make_api_client, sign_in
 
 
 def build_basic_auth(credentials: str) -> dict[str, str]:
@@ -80,12 +80,12 @@ def test_rejected_alerts_are_reported_to_the_sender_and_recorded(monitor: Connec
 
 def test_invalid_path_cannot_be_saved(admin: Person, monitor: Connection) -> None:
     body = {"settings": {"labels": "team = a..b"}}
-    response = api_client_for(admin).patch(f"/api/v1/connections/{monitor.pk}", body, content_type="application/json")
+    response = make_api_client(admin).patch(f"/api/v1/connections/{monitor.pk}", body, content_type="application/json")
     assert (response.status_code, response.json()["field"]) == (422, "settings.labels")
 
 
 def test_api_previews_a_sample_or_the_last_delivery(admin: Person, monitor: Connection) -> None:
-    api, path = api_client_for(admin), f"/connections/{monitor.pk}/mapping-previews"
+    api, path = make_api_client(admin), f"/connections/{monitor.pk}/mapping-previews"
     assert post(api, path, {}).json()["field"] == "sample"
     assert post(api, path, {"sample": [FIRING]}).json()["alerts"][0]["key"] == "disk"
     for status in (0, 1, 0):  # the last body repeats the first

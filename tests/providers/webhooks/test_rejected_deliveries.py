@@ -11,11 +11,10 @@ from django.urls import reverse
 
 from apps.portal.database import retention
 from apps.providers.models import Connection, RejectedDelivery
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
-from tests.providers.support.connection_api import api_client_for
 from tests.providers.support.generic_webhook import BEARER, FIRING, create_monitor, deliver
 from tests.providers.support.webhook_delivery import create_connection, post_webhook, send_webhook
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture
@@ -83,4 +82,4 @@ def test_pages_and_api_list_only_the_organisations_rejections(monitor: Connectio
     assert browser.get(reverse("detection:alerts")).context["has_recent_rejection"]
     assert browser.get(f"{list_url}?connection=nonsense").status_code == 422
     for query, count in {"": 2, "?reason=malformed": 1, f"?connection={monitor.pk}": 1}.items():
-        assert len(api_client_for(admin).get(f"/api/v1/rejected-deliveries{query}").json()["items"]) == count
+        assert len(make_api_client(admin).get(f"/api/v1/rejected-deliveries{query}").json()["items"]) == count

@@ -22,8 +22,6 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.support.connection_api import api_client_for
-from tests.providers.support.connection_pages import client_for
 from tests.providers.support.webhook_delivery import (
     BODY,
     REQUIRED_CONFIG,
@@ -34,6 +32,7 @@ from tests.providers.support.webhook_delivery import (
     sign,
 )
 from tests.racing import race_pool
+from tests.support.clients import make_api_client, sign_in
 
 CONCURRENT_REQUESTS = 50
 # Test vectors following each provider's documentation: header, secret, body, signature.
@@ -311,9 +310,9 @@ def test_page_and_api_show_webhook_url(db: None) -> None:
     )
     url = webhooks.get_webhook_url(connection)
     assert url.endswith(f"/hooks/vercel/{connection.pk}")
-    assert url in client_for(admin).get(f"/connections/{connection.pk}/").content.decode()
-    assert "/hooks/" not in client_for(admin).get(f"/connections/{hookless_connection.pk}/").content.decode()
-    entries = api_client_for(admin).get("/api/v1/connections").json()["items"]
+    assert url in sign_in(admin).get(f"/connections/{connection.pk}/").content.decode()
+    assert "/hooks/" not in sign_in(admin).get(f"/connections/{hookless_connection.pk}/").content.decode()
+    entries = make_api_client(admin).get("/api/v1/connections").json()["items"]
     assert {entry["id"]: entry["hook_url"] for entry in entries} == {
         str(connection.pk): url,
         str(hookless_connection.pk): "",

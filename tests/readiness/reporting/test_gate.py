@@ -17,11 +17,11 @@ from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.releases.marking import mark_unfit
 from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
-from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.readiness.reporting.conftest import build_failure, create_scoped_person
 from tests.releases.support.gate_names import ask
 from tests.releases.support.release_verdicts import _every_release_has_a_plan
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["_every_release_has_a_plan", "run_cli"]
 ENVIRONMENT_URL = "/api/v1/services/portal/environments/production"
@@ -127,7 +127,7 @@ def test_release_without_a_target_is_blocked_until_a_user_overrides_it(enforcing
 
 def test_override_is_offered_on_the_service_page(enforcing, live, store_check, ivo):
     store_check(enforcing, REJECTED)
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     url = reverse("readiness:override", args=["portal", "production"])
     assert url in browser.get(reverse("releases:service", args=["portal"])).text
     assert "data-overridden" in browser.post(url, {"reason": "Hotfix"}, follow=True).text
@@ -168,7 +168,7 @@ def test_details_need_internal_access(enforcing, live, store_check):
 
 
 def test_form_changes_the_requirement_only_if_it_is_submitted(enforcing, ada):
-    browser = make_browser(ada)
+    browser = sign_in(ada)
     url = reverse("deployments:change_environment", args=["portal", "production"])
     assert '<option value="True" selected>' in browser.get(url).text
     for fields, expected in (({}, True), ({"requires_rollback_readiness": "False"}, False)):

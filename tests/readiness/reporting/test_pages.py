@@ -13,9 +13,9 @@ from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.rechecks import request_recheck
 from apps.readiness.results import ReadinessState
-from tests.deployments.conftest import make_browser
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.reporting.conftest import build_failure, create_scoped_person
+from tests.support.clients import sign_in
 
 REJECTED = build_failure(message="Token <b> rejected.")
 ESCAPED_MESSAGE = "Token &lt;b&gt; rejected."
@@ -25,7 +25,7 @@ SERVICE_URL = "/services/portal/"
 
 def test_overview_shows_the_worst_reason_and_the_service_page_every_fix(production, store_check, ivo):
     store_check(production, EXPIRING, REJECTED)
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     overview = browser.get("/").text
     assert 'data-readiness="not_ready"' in overview
     assert ESCAPED_MESSAGE in overview
@@ -38,20 +38,20 @@ def test_overview_shows_the_worst_reason_and_the_service_page_every_fix(producti
 def test_stale_result_is_shown_as_unknown(production, store_check, ivo):
     store_check(production)
     EnvironmentReadiness.objects.update(checked_at=Now() - timedelta(days=1))
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     for url in ("/", SERVICE_URL):
         assert 'data-readiness="unknown"' in browser.get(url).text
 
 
 def test_check_again_runs_the_real_checks(production, ivo):
-    response = make_browser(ivo).post(reverse("readiness:check", args=["portal", "production"]), follow=True)
+    response = sign_in(ivo).post(reverse("readiness:check", args=["portal", "production"]), follow=True)
     assert 'data-check="target" data-state="not_ready"' in response.text
 
 
 def test_details_need_internal_access(production, store_check, sam):
     store_check(production, REJECTED)
-    assert "data-readiness" not in make_browser(sam).get(SERVICE_URL).text
-    page = make_browser(create_scoped_person(production, SEE, REGISTER_DEPLOYMENTS)).get(SERVICE_URL).text
+    assert "data-readiness" not in sign_in(sam).get(SERVICE_URL).text
+    page = sign_in(create_scoped_person(production, SEE, REGISTER_DEPLOYMENTS)).get(SERVICE_URL).text
     assert 'data-check="credentials" data-state="not_ready"' in page
     assert ESCAPED_MESSAGE not in page
 
@@ -60,14 +60,14 @@ def test_long_overview_lists_the_environment_that_is_not_ready(production, store
     monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 1)
     store_check(production)
     store_check(EnvironmentFactory(service=production.service, name="us"), REJECTED)
-    assert 'data-readiness="not_ready"' in make_browser(ivo).get("/").text
+    assert 'data-readiness="not_ready"' in sign_in(ivo).get("/").text
 
 
 def test_readiness_queries_do_not_grow_with_the_environments(production, store_check, ivo):
     for name in ("eu", "us", "ap"):
         environment = EnvironmentFactory(service=production.service, name=name, requires_rollback_readiness=True)
         store_check(environment, REJECTED)
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     for url in ("/", SERVICE_URL):
         with CaptureQueriesContext(connection) as queries:
             browser.get(url)
@@ -76,7 +76,7 @@ def test_readiness_queries_do_not_grow_with_the_environments(production, store_c
 
 def test_proposal_says_when_its_readiness_problems_are_being_rechecked(production, store_check, ivo):
     store_check(production, REJECTED)
-    browser = make_browser(ivo)
+    browser = sign_in(ivo)
     url = reverse("rollbacks:new", query={"environment": production.pk})
     assert "data-recheck-pending" not in browser.get(url).text
     request_recheck([production.pk])

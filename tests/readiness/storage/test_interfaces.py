@@ -10,11 +10,11 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from apps.deployments.services import archiving, renaming
 from apps.readiness import checking
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.storage.conftest import PASSED, REJECTED_TOKEN, advance_time
+from tests.support.clients import make_api_client
 
 __all__ = ["run_cli"]
 

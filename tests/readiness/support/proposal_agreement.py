@@ -7,7 +7,7 @@ from apps.deployments.models import Environment
 from apps.readiness.context import build_context
 from apps.readiness.evaluation import evaluate
 from apps.readiness.results import get_worst_state
-from tests.accounts.conftest import make_api_client
+from tests.support.clients import make_api_client
 
 
 def assert_agreement(environment, incident_id, state, check, inputs=None, *, is_accepted=False):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.deployments.conftest import make_api_client
+from tests.support.clients import make_api_client
 
 
 def ask(person, environment, version, **query):

@@ -8,9 +8,9 @@ from apps.deployments.services import TrialChange
 from apps.providers.models import Connection
 from apps.releases.targets import try_target
 from apps.timeline.audit_log import get_events_about
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.editor_pages import OpenForm
+from tests.support.clients import make_api_client, sign_in
 
 HEADERS = {"x-bypass": "bypass-4f53cda18c2b"}
 FORM_URL = "/services/shop/production/change/"

@@ -15,10 +15,10 @@ from apps.rollbacks.outcomes.target_trials import try_proposed_targets
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.detection.conftest import calm_scenario, watch
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.rollbacks.conftest import ONLY_HOSTING, fleet, scenario
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["calm_scenario", "fleet", "scenario", "watch"]
 

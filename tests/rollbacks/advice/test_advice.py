@@ -12,9 +12,9 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.factories import RevisionFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import make_api_client, sign_in
 
 ROLLBACK_PLAYBOOK = """version: 1
 slug: back
@@ -84,13 +84,13 @@ def test_matching_playbook_with_missing_connection_is_reported(incident):
 
 
 def test_advice_page_is_prefilled_from_incident(incident, rae):
-    page = browser_for(rae).get(f"/rollbacks/advice/{incident.pk}/").content.decode()
+    page = sign_in(rae, force=True).get(f"/rollbacks/advice/{incident.pk}/").content.decode()
     assert 'value="100" id="advice_percent_0" checked' in page  # the incident's 34% exceeds the matrix threshold of 20%
     assert "Propose rollback to v1" in page
 
 
 def test_declare_form_shows_advice_without_javascript_and_keeps_input(incident, rae):
-    client, environment_id = browser_for(rae), str(incident.environment_id)
+    client, environment_id = sign_in(rae, force=True), str(incident.environment_id)
     form_page = client.get("/incidents/new/").content.decode()
     assert 'id="advice_wrong_0"' in form_page  # the questions are rendered inline, not loaded later
     form_data = {
@@ -114,7 +114,7 @@ def test_declare_form_shows_advice_without_javascript_and_keeps_input(incident, 
 
 
 def test_choice_is_logged_with_answers_options_and_reason(incident, rae):
-    client, form_data = browser_for(rae), {"wrong": "errors", "percent": "100", "fix": "", "workaround": ""}
+    client, form_data = sign_in(rae, force=True), {"wrong": "errors", "percent": "100", "fix": "", "workaround": ""}
     response = client.post(
         f"/rollbacks/advice/{incident.pk}/choices/", {**form_data, "strategy": "rollback", "playbook": "back"}
     )
@@ -127,7 +127,7 @@ def test_choice_is_logged_with_answers_options_and_reason(incident, rae):
 
 
 def test_choice_against_advice_requires_reason(incident, rae):
-    client, url = browser_for(rae), f"/rollbacks/advice/{incident.pk}/choices/"
+    client, url = sign_in(rae, force=True), f"/rollbacks/advice/{incident.pk}/choices/"
     form_data = {"wrong": "errors", "percent": "100", "strategy": "hotfix"}
     assert client.post(url, form_data).status_code == 422
     assert not Event.objects.filter(kind="way.chosen").exists()
@@ -141,7 +141,7 @@ def test_choice_against_advice_requires_reason(incident, rae):
 
 
 def test_api_returns_advice_and_records_decision(incident, rae):
-    client = api_client_for(rae)
+    client = make_api_client(rae)
     out_of_range_response = client.get(
         f"/api/v1/incidents/{incident.pk}/advice", {"wrong": "errors", "fix_minutes": 10**12}
     )
@@ -170,8 +170,8 @@ def test_api_returns_advice_and_records_decision(incident, rae):
 
 def test_stakeholder_cannot_view_advice(incident):
     stella = PersonFactory(organisation=incident.organisation, roles=["stakeholder"])
-    assert browser_for(stella).get(f"/rollbacks/advice/{incident.pk}/").status_code == 403
-    assert api_client_for(stella).get(f"/api/v1/incidents/{incident.pk}/advice").status_code == 403
+    assert sign_in(stella, force=True).get(f"/rollbacks/advice/{incident.pk}/").status_code == 403
+    assert make_api_client(stella).get(f"/api/v1/incidents/{incident.pk}/advice").status_code == 403
 
 
 def test_matrix_page_lists_all_rules_and_flags_conflicts(incident, rae):
@@ -182,8 +182,8 @@ def test_matrix_page_lists_all_rules_and_flags_conflicts(incident, rae):
         .replace("name: Whole", "name: Other")
     )
     RevisionFactory(organisation=incident.organisation, content=text, published=True)
-    page = browser_for(rae).get("/matrix/").content.decode()
+    page = sign_in(rae, force=True).get("/matrix/").content.decode()
     assert "Some rows conflict." in page
     assert "Request errors, affecting more than 10% of users" in page
     author = PersonFactory(organisation=incident.organisation, roles=["reliability-partner"])
-    assert "/playbooks/back/draft/sections/use/" in browser_for(author).get("/matrix/").content.decode()
+    assert "/playbooks/back/draft/sections/use/" in sign_in(author, force=True).get("/matrix/").content.decode()

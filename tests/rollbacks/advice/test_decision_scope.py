@@ -19,8 +19,8 @@ from apps.rollbacks.advice import advisor
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.playbooks.factories import RevisionFactory
+from tests.support.clients import make_api_client, sign_in
 
 GENERAL_PLAYBOOK = """version: 1
 slug: general
@@ -60,7 +60,7 @@ def commander(donations):
 
 
 def test_rule_changes_advice_only_for_its_service_and_above_its_threshold(donations, shop, commander):
-    client = api_client_for(commander)
+    client = make_api_client(commander)
 
     def get_severity(incident, **answers):
         query = {"wrong": "errors", "affected_users_percent": 1, **answers}
@@ -85,7 +85,7 @@ def test_only_a_current_measurement_meets_a_threshold(
 
 
 def test_triage_asks_for_the_error_rate_only_where_a_rule_needs_it(donations, shop, commander):
-    client, answers = browser_for(commander), {"wrong": "errors", "error_rate": "100"}
+    client, answers = sign_in(commander, force=True), {"wrong": "errors", "error_rate": "100"}
     for incident, has_field, severity in ((donations, True, "P0"), (shop, False, "P1")):
         context = client.get(f"/rollbacks/advice/{incident.pk}/", answers).context
         assert ("error_rate" in context["form"].fields) is has_field
@@ -93,7 +93,7 @@ def test_triage_asks_for_the_error_rate_only_where_a_rule_needs_it(donations, sh
 
 
 def test_declaration_form_uses_the_rules_of_the_selected_environment(donations, shop, commander):
-    client = browser_for(commander)
+    client = sign_in(commander, force=True)
     for environment_id, severity in ((donations.environment_id, "P2"), (shop.environment_id, ""), ("", "")):
         response = client.post(
             "/incidents/new/", {"suggest_severity": "on", "wrong": "slow", "environment": environment_id}
@@ -102,7 +102,7 @@ def test_declaration_form_uses_the_rules_of_the_selected_environment(donations, 
 
 
 def test_matrix_api_filters_by_service(donations, shop, commander):
-    client = api_client_for(commander)
+    client = make_api_client(commander)
 
     def list_rows(**query):
         return [(row["severity"], row["services"]) for row in client.get("/api/v1/matrix", query).json()["items"]]

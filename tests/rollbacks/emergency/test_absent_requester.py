@@ -17,7 +17,6 @@ from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.db_triggers import constraints_disabled
@@ -26,6 +25,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import sign_in
 
 
 def find_replacement_url(person, page_url):

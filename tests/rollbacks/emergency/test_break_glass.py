@@ -18,7 +18,6 @@ from apps.rollbacks.emergency import loses_data
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.db_triggers import constraints_disabled
@@ -28,6 +27,7 @@ from tests.rollbacks.fleet import get_member
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.support.two_person_rule import get_production_connection
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import make_api_client, sign_in
 
 LOSSY_PLAYBOOK = ONLY_HOSTING.replace("steps:", "data_loss: [Links created since the release]\nsteps:")
 

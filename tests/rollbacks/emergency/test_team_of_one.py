@@ -8,13 +8,13 @@ from apps.approvals.requests import self_approval
 from apps.approvals.requests.queries import list_awaiting_vote
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.interventions import requests
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.rollbacks.support.two_person_rule import get_production_connection
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture

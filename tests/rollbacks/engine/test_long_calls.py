@@ -21,9 +21,9 @@ from rollback_portal.adapters.command.provider import RUN
 from rollback_portal.sdk.contract import Observation, ObservedState
 from tests.accounts.factories import PersonFactory
 from tests.faults.scenario_helpers import background_worker
-from tests.playbooks.conftest import browser_for
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 MIGRATE_PLAYBOOK = """
 version: 1
@@ -92,7 +92,7 @@ def test_call_outlasting_lease_keeps_worker_and_shows_progress(
     with background_worker(slow_rollback):
         wait_for_output(slow_rollback)
         time.sleep(2.0)  # longer than an unrenewed lease
-        page = browser_for(scenario.ava).get(f"/rollbacks/{slow_rollback.pk}/").content.decode()
+        page = sign_in(scenario.ava, force=True).get(f"/rollbacks/{slow_rollback.pk}/").content.decode()
         (tmp_path / "go-on").touch()
     assert "dropping a column" in page
     assert "(limit: 30m)" in page

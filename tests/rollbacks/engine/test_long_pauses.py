@@ -23,13 +23,13 @@ from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.interventions import requests as interventions
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import constraints_disabled
 from tests.errors import raises_code
 from tests.rollbacks.conftest import PLAYBOOK, Scenario
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, backdate_group, get_member, get_states
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import make_api_client, sign_in
 
 FAILING_CHECK = "{name: Ready, check: {path: /api/health, status: 418, within_seconds: 5}, on_failure: ask}"
 MANUAL_STEP = "{name: Drain the queue, human: Wait until the queue is empty.}"

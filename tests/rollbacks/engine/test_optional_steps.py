@@ -8,10 +8,10 @@ import pytest
 
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import sign_in
 from tests.providers.factories import redirect_connection
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.optional_steps import MESSAGE_FIRST_PLAYBOOK
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

@@ -15,9 +15,9 @@ from apps.rollbacks import lifecycle, tasks
 from apps.rollbacks.engine import restore_guard, worker
 from apps.timeline.anchors import writer
 from tests.accounts.factories import OrganisationFactory
-from tests.instance.watching import eventually
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING, list_attempt_states
 from tests.rollbacks.support.restore_guard import EARLIER_CLUSTER_ID, simulate_restore
+from tests.support.waiting import wait_until
 
 
 def guard_creates_freeze() -> bool:
@@ -106,7 +106,7 @@ def test_unreadable_anchors_do_not_block_rollbacks(scenario: Any, monkeypatch: p
     with unreadable_anchors():
         poll.start()
         try:
-            eventually(lambda: list_attempt_states(rollback) == ["succeeded"], within=30, description="the step")
+            wait_until(lambda: list_attempt_states(rollback) == ["succeeded"], timeout=30, description="the step")
         finally:
             poll.stop()
 

@@ -13,12 +13,12 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK
 from tests.rollbacks.support.restore_guard import simulate_restore
 from tests.rollbacks.support.step_approvals import get_step_approval_request, run_to_gate, vote
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

@@ -21,8 +21,8 @@ from apps.core.wakeups import Channel, Listener, Topic
 from apps.people.users import invitations
 from apps.rollbacks.engine import periodic
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.benchmarks.helpers import wait_until
 from tests.periodic_tasks import TIMEOUT_SECONDS, running, woken_workers
+from tests.support.waiting import wait_until
 
 TOPIC = Topic(Channel.QUEUES, "test")
 HOUR = 3600

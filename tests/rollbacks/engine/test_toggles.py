@@ -17,10 +17,10 @@ from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.errors import raises_code
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.decide import NOW, make_attempts, make_run, make_step
+from tests.support.clients import make_api_client, sign_in
 
 MAINTENANCE_PLAYBOOK = """
 version: 1

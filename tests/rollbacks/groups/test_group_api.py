@@ -10,10 +10,10 @@ from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import command_line
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
+from tests.support.clients import make_api_client
 
 __all__ = ["run_cli"]
 WEB, EU, US = (

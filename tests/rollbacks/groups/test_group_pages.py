@@ -20,11 +20,11 @@ from apps.releases.tracking import host, host_polling
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
+from tests.support.clients import make_api_client, sign_in
 
 NEW_URL = "/rollbacks/groups/new/"
 LOSSY_PLAYBOOK = """

@@ -23,11 +23,11 @@ from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.github.provider import GitHub
 from rollback_portal.client.impact import iter_impact_lines
 from rollback_portal.sdk import Commit, CommitComparison, CommitRange
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import make_api_client, sign_in
 
 ONLY_FLAGS = """
 version: 1

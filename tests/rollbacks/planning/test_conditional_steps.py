@@ -10,8 +10,7 @@ import pytest
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks.file_format.parser import parse
 from apps.rollbacks.planning.applicable_steps import require_effective_plan, select_steps
-from tests.accounts.conftest import sign_in
-from tests.deployments.conftest import make_api_client
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK_HEADER = "version: 1\nslug: x\nname: X\ninputs: {method: {title: Method}}\nsteps:\n"
 FACTS: dict[str, Any] = {

@@ -10,9 +10,9 @@ from apps.core.exceptions import ForbiddenError
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
 from apps.rollbacks import lifecycle
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.second_accounts import approve
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK = """
 version: 1

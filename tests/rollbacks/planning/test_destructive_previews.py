@@ -24,9 +24,9 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory
 from tests.adapters.support.foreign import FakeVendor, ForeignProvider, running_vendor
-from tests.playbooks.conftest import api_client_for, browser_for
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client, sign_in
 
 RESTORE_PLAYBOOK = """
 version: 1
@@ -110,7 +110,7 @@ def test_plan_includes_loss_time_window_and_safety_copy(scenario: Scenario, vend
 def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeVendor, theo: Person) -> None:
     rollback = scenario.propose(RESTORE_PLAYBOOK)
     worker.write_heartbeat()
-    page = browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    page = sign_in(scenario.ava, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
     for expected_text in (
         "Cannot be undone: step 1",
         LOSS_MESSAGE,
@@ -121,9 +121,9 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
         "foreign.example/support",
     ):
         assert expected_text in page, expected_text
-    approver_page = browser_for(theo).get(f"/rollbacks/{rollback.pk}/").text
+    approver_page = sign_in(theo, force=True).get(f"/rollbacks/{rollback.pk}/").text
     assert "Type the service name <code>portal</code>" in approver_page
-    previews = api_client_for(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
+    previews = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
     assert previews[0]["lost_seconds"] == 45 * 60
     assert previews[0]["loses"] == LOSS_MESSAGE
     assert previews[0]["interruptible"] is False
@@ -192,10 +192,10 @@ def test_blocker_after_approval_stops_step_before_sending(
     assert step.message == "Foreign restores another database just now. No request was sent."
     assert vendor.restores == []
     assert not Attempt.objects.filter(rollback=rollback).exists(), "no intent was written"
-    page = browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/steps/1/").content.decode()
+    page = sign_in(scenario.rae, force=True).get(f"/rollbacks/{rollback.pk}/steps/1/").content.decode()
     assert "foreign.example/support" in page
     assert (
-        api_client_for(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["steps"][0]["support"]
+        make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["steps"][0]["support"]
         == ForeignProvider.support
     )
     # Once the blocker is gone, a retry succeeds.
@@ -227,10 +227,10 @@ def test_pause_waits_for_uninterruptible_step(
     event = Event.objects.filter(kind="rollback.pause_asked").latest("id")
     assert event.details["reason"] == f"Let us look. Step 1: {UNINTERRUPTIBLE_MESSAGE}"
     assert (
-        api_client_for(scenario.rae).get(f"/api/v1/rollbacks/{running_restore.pk}").json()["waits_for"]
+        make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{running_restore.pk}").json()["waits_for"]
         == f"Step 1: {UNINTERRUPTIBLE_MESSAGE}"
     )
-    page = browser_for(scenario.rae).get(f"/rollbacks/{running_restore.pk}/").content.decode()
+    page = sign_in(scenario.rae, force=True).get(f"/rollbacks/{running_restore.pk}/").content.decode()
     assert f"<b>Waiting.</b> Step 1: {UNINTERRUPTIBLE_MESSAGE}" in page
     loop.advance(running_restore.pk)
     running_restore.refresh_from_db()
@@ -245,7 +245,7 @@ def test_pause_waits_for_uninterruptible_step(
 def test_cancellation_waits_for_uninterruptible_step(
     scenario: Scenario, vendor: FakeVendor, running_restore: Rollback
 ) -> None:
-    page = browser_for(scenario.rae).get(f"/rollbacks/{running_restore.pk}/").content.decode()
+    page = sign_in(scenario.rae, force=True).get(f"/rollbacks/{running_restore.pk}/").content.decode()
     assert f"Step 1: {UNINTERRUPTIBLE_MESSAGE}" in page.partition('id="cancel"')[2].partition("</dialog>")[0]
     lifecycle.cancel(running_restore, by=scenario.rae, reason="We changed our mind")
     event = Event.objects.filter(kind="rollback.cancellation_asked").latest("id")
@@ -267,7 +267,10 @@ def test_timed_out_restore_needs_operator_and_shows_vendor_support(
     Rollback.objects.filter(pk=running_restore.pk).update(decisions=running_restore.decisions + 1)
     rollback = scenario.run(running_restore)
     assert rollback.state == "needs_operator"
-    assert "foreign.example/support" in browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert (
+        "foreign.example/support"
+        in sign_in(scenario.rae, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    )
     choices = {choice.name: choice for choice in list_options(rollback, rollback.steps.get(), scenario.rae)}
     assert "Foreign already accepted the request, so this only polls" in choices["retry"].text
     vendor.under_way = False

@@ -15,13 +15,13 @@ from apps.playbooks import lifecycle
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.advice import dry_run
 from apps.rollbacks.models import Attempt, Plan
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
 from tests.rollbacks.conftest import PLAYBOOK
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
+from tests.support.clients import make_api_client, sign_in
 
 DRAFT_PLAYBOOK = PLAYBOOK.replace(
     "steps:\n",

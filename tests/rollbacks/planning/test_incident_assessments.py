@@ -26,9 +26,9 @@ from apps.rollbacks.planning.approval_rules import evaluate_for_run, withdraw_ou
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.status_pages.updates.approval import get_required_approval
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK = """
 version: 1

@@ -9,8 +9,8 @@ from apps.deployments.models import Deployment
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
 from apps.runbook_import.extraction.placeholders import BlankConverter
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 LITERAL = "helm rollback shop <REVISION> -n ${NAMESPACE} && docker ps --format '{{.Names}}'"
 

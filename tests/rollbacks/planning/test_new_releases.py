@@ -18,7 +18,6 @@ from apps.rollbacks.interventions.requests import retry
 from apps.rollbacks.planning import list_remarks, load_plan
 from apps.rollbacks.planning.new_releases import find_new_release
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.db_triggers import constraints_disabled
@@ -26,6 +25,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.errors import raises_code
 from tests.releases.support.redeploy import cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import check_gate
+from tests.support.clients import sign_in
 
 ROLLBACK = """
 version: 1

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 PROHIBITION = "Never run docker compose down -v on this host."
 PLAYBOOK = f"""

@@ -7,9 +7,9 @@ import pytest
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import preconditions
-from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 PLAYBOOK = """
 version: 1

@@ -10,11 +10,11 @@ from apps.playbooks import lifecycle
 from apps.rollbacks import proposals
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import PLAYBOOK
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
+from tests.support.clients import make_api_client, sign_in
 
 PATH = "/admin/feature-flags"
 CONDITION = "{path: /admin/feature-flags, json: {smartReplies: {enabled: guess}}}"

@@ -25,11 +25,11 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
 from apps.runbook_import.importer import import_document
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client, sign_in
 
 DERRIMUT_PLAYBOOK = """
 version: 1

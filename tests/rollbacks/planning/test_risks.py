@@ -13,9 +13,9 @@ from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import alias_lost_data
 from apps.rollbacks.planning.plan_types import parse_plan
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.risks import RISK, declare_risk
+from tests.support.clients import sign_in
 
 
 def test_plan_without_risks_has_no_new_keys(scenario: Scenario) -> None:

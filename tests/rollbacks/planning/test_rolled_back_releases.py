@@ -12,10 +12,10 @@ from apps.releases.overview import get_production_environments, summarize_enviro
 from apps.releases.targets.candidates import find_rollback_target
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
+from tests.support.clients import sign_in
 
 FORWARD_PLAYBOOK = """
 version: 1

@@ -30,7 +30,6 @@ from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client.watching import Screen, list_instruction_lines
 from rollback_portal.sdk.contract import Availability, AvailabilityResult, ManualProcedure, ProviderError, Risk
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.adapters.support.foreign import RESTORE, ForeignProvider, running_vendor
 from tests.db_triggers import constraints_disabled
@@ -43,6 +42,7 @@ from tests.rollbacks.support.availability import REASON, mark_unavailable
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.rollbacks.time_travel import backdate_rows
+from tests.support.clients import make_api_client, sign_in
 
 SWITCH = '{name: Switch, use: hosting.rollback, with: {deployment: "{target.reference}"}}'
 FLAGS = "{name: Flags, use: flags.flags_off, with: {flags: [new-share-links, share-signing-v2]}}"

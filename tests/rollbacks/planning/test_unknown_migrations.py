@@ -12,10 +12,10 @@ from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target, get_plan_verdict
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.rolled_back_releases import get_form_html, post_proposal
+from tests.support.clients import sign_in
 
 ADDITIVE = [{"id": "0041", "kind": "additive", "reversible": True}]
 DESTRUCTIVE = [{"id": "0042", "kind": "destructive", "reversible": False}]

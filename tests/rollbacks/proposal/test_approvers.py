@@ -10,11 +10,11 @@ from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client, sign_in
 
 GATED_PLAYBOOK = """
 version: 1

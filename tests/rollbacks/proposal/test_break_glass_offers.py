@@ -9,10 +9,10 @@ from apps.rollbacks.advice import simulate_playbook
 from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.start_options import CHANNEL_HINT
-from tests.accounts.conftest import sign_in
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.readiness.breakages import assign_role
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 PLAYBOOK = ONLY_HOSTING.replace("client-success-lead", "cto") + "losses: [Recent orders are lost.]\n"
 

@@ -26,10 +26,10 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.proposals import declaration, proposing
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
+from tests.support.clients import sign_in
 
 URL = "/rollbacks/new/"
 GROUP_URL = "/rollbacks/groups/new/"

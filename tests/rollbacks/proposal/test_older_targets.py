@@ -10,9 +10,9 @@ from django.utils import timezone
 from apps.releases.targets import get_target_page
 from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.planning.available_playbooks import list_available
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.deployments.factories import DeploymentFactory
+from tests.support.clients import sign_in
 
 PLAYBOOK = """
 version: 1

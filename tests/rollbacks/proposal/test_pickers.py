@@ -20,10 +20,10 @@ from apps.providers.registry import get_provider
 from apps.rollbacks.models import Rollback
 from rollback_portal.adapters.github.client import get_json
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
-from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.stories.cast import list_accessibility_issues
+from tests.support.clients import sign_in
 
 PLAYBOOK = """
 version: 1

@@ -10,12 +10,12 @@ from apps.communications.runs.run_messages import build_stopped_message
 from apps.core.exceptions import ApplicationError
 from apps.rollbacks.interventions.requests import request_skip
 from apps.rollbacks.step_requests import withdraw_obsolete
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, run_to_gate
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK = "version: 1\nslug: steps\nname: Steps\napprovals: {all_of: [founder, client-success-lead]}\nsteps:\n  - "
 MONITORING = PLAYBOOK + "{name: Monitor, check: {path: /api/health, stable_minutes: 15, within_seconds: 600}}"

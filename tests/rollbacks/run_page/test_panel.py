@@ -15,8 +15,8 @@ from apps.rollbacks.engine import worker
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.support.clients import sign_in
 
 MAX_FRAGMENT_QUERIES = 30  # including authentication
 

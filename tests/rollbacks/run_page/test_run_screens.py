@@ -15,13 +15,13 @@ from apps.deployments.models import Service
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.faulty_runs import publish_playbook, run_into_fault
 from tests.rollbacks.support.hosts import HostedIncident
 from tests.rollbacks.support.step_approvals import is_awaiting_step_approval
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.slow
 

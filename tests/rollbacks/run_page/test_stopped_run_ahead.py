@@ -4,9 +4,9 @@ from apps.approvals.requests.ballot import Ballot
 from apps.incidents.impact import focus_on_environment
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.engine import loop
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.flags import FLAGS_ONLY
+from tests.support.clients import make_api_client, sign_in
 
 MANUAL_STEP = "  - {name: Check the queue, manual: Look at the dashboard.}\n"
 GATE = "  - {name: Confirm, approvals: {all_of: [founder]}}\n"

@@ -18,10 +18,10 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import load_plan
 from apps.status_pages.updates.data_loss import draft_data_loss_update
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client
 
 NEON_PLAYBOOK = """
 version: 1

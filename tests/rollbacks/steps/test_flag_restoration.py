@@ -10,13 +10,12 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import add_run_changes, get_effects
 from apps.rollbacks.outcomes.flags import list_restorable_flags
 from apps.rollbacks.planning import list_recent_changes
-from tests.accounts.conftest import sign_in
-from tests.playbooks.conftest import api_client_for
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.claims import read_text
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK, FLAGS_OFF_STEP, FLAGS_ONLY
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.support.clients import make_api_client, sign_in
 
 ONE_FLAG = FLAGS_ONLY.replace('"{release.flags}"', "[new-share-links]").replace("flags-only", "one-flag")
 HTTP_BODY = "path: /admin/feature-flags, json: {splitViewLayout: {enabled: false}, smartReplies: {enabled: false}}"
@@ -76,14 +75,14 @@ def test_only_flags_that_were_on_are_restored(scenario):
     run = scenario.run(scenario.approve(waiting))
     lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     url = f"/api/v1/rollbacks/{run.pk}/flag-restorations"
-    assert api_client_for(scenario.mallory).post(url).status_code == 403
-    assert api_client_for(scenario.rae).post(url).json()["state"] == "awaiting_approval"
+    assert make_api_client(scenario.mallory).post(url).status_code == 403
+    assert make_api_client(scenario.rae).post(url).json()["state"] == "awaiting_approval"
     restoration = Rollback.objects.get(restores_flags_of=run.pk)
     proposals.replan(restoration, *proposals.prepare_replan(restoration, by=scenario.rae))
     restoration = scenario.run(scenario.approve(restoration))
     assert get_effects(restoration).result == "Turned on share-signing-v2"
     assert [flag.name for flag in list_restorable_flags(first)] == ["new-share-links"]
-    assert api_client_for(scenario.rae).post(url).status_code == 409
+    assert make_api_client(scenario.rae).post(url).status_code == 409
     assert Incident.objects.get().state == "resolved"
 
 

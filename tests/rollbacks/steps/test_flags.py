@@ -9,11 +9,11 @@ import pytest
 from apps.providers.connections.credentials import read_credentials
 from apps.rollbacks.engine import worker
 from apps.rollbacks.outcomes.changes import Outcome
-from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK, FLAGS_ONLY
 from tests.simulators.accounts import LaunchDarkly
+from tests.support.clients import sign_in
 
 FLAGS = ["new-share-links", "share-signing-v2"]
 REDEPLOY_PLAYBOOK = """

@@ -21,8 +21,8 @@ from rollback_portal.client.watching import run_lines
 from rollback_portal.sdk.contract import ResolvedParameters, Risk
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
-from tests.accounts.conftest import sign_in
 from tests.rollbacks.support.hosts import HostedIncident
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("transactional_db", "fast_engine", "provider_simulators")
 

@@ -23,7 +23,6 @@ from tests.adapters.support import databases
 from tests.adapters.support.databases import count_lost_orders, reset_orders, scratch_database
 from tests.adapters.support.relay import COMMIT, Relay
 from tests.html import compact_html
-from tests.playbooks.conftest import browser_for
 from tests.providers.factories import ConnectionFactory, redirect_connection
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
@@ -34,6 +33,7 @@ from tests.rollbacks.support.scripts_and_commands import (
     db_relay,
     scratch_db,
 )
+from tests.support.clients import sign_in
 
 __all__ = ["db_relay", "scratch_db"]
 
@@ -179,7 +179,7 @@ def test_rows_are_counted_before_first_change_and_compared_afterwards(
     else:  # no pre-release count, so a manual comparison is still needed
         assert "No counts from before the release are available" in step_event.details["message"]
         assert Item.objects.filter(text="Compare the orders").exists()
-    page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
+    page = compact_html(sign_in(scenario.rae, force=True).get(f"/rollbacks/{rollback.pk}/"))
     assert re.findall(r'<td data-label="(?:Before|Now|Difference|Missing)">(.*?)</td>', page)[:4] == [
         "5",
         "4",
@@ -205,7 +205,7 @@ def test_rows_deleted_by_bad_release_count_as_missing(
         assert "orders: 2 rows are missing since the release (5 before, 3 now)." in rollback.reason
     else:  # the run compared them, so no manual comparison is needed
         assert [item.text for item in Item.objects.filter(checklist__title="Afterwards")] == ["Look around"]
-    page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
+    page = compact_html(sign_in(scenario.rae, force=True).get(f"/rollbacks/{rollback.pk}/"))
     assert '<th scope="col">Before release</th>' in page
 
 

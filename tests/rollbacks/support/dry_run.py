@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from apps.playbooks import lifecycle
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import make_api_client
 
 
 def create_draft(scenario: Any, text: str) -> tuple[Any, Any]:

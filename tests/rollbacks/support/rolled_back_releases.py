@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import make_api_client, sign_in
 
 
 def post_proposal(scenario: Scenario, **body: str) -> Any:

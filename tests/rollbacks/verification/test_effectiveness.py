@@ -21,12 +21,12 @@ from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.failed_verification import add_person
 from tests.health.support.evidence import report_worker
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, store_rounds
+from tests.support.clients import sign_in
 
 
 @pytest.fixture

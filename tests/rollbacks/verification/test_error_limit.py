@@ -10,9 +10,9 @@ import pytest
 from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import sign_in
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.support.clients import sign_in
 
 ERROR_LIMIT_STEP = "Error rate is at most 1%"
 

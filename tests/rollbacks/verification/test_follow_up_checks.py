@@ -20,10 +20,10 @@ from apps.rollbacks.verification import follow_up_checks
 from apps.rollbacks.verification.follow_up_checks import CheckSample, CheckStatus, evaluate_stage
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.deployments.factories import DeploymentFactory
 from tests.health.support.evidence import report_worker
 from tests.rollbacks.conftest import deploy_externally
+from tests.support.clients import make_api_client, sign_in
 
 START = datetime(2026, 12, 1, 3, 0, tzinfo=UTC)
 END = START + timedelta(minutes=30)

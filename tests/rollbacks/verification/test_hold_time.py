@@ -16,9 +16,9 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.verification.hold_time import HoldProgress, apply_poll
 from apps.timeline.models import Event
-from tests.accounts.conftest import sign_in
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario, deploy_externally
+from tests.support.clients import sign_in
 
 START = datetime(2026, 12, 1, 3, 12, tzinfo=UTC)
 HOLD_DURATION = timedelta(minutes=15)

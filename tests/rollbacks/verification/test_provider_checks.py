@@ -16,8 +16,8 @@ from apps.rollbacks.models import LogLine, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import provider_checks
 from tests.adapters.support.foreign import FakeVendor, running_vendor
-from tests.playbooks.conftest import browser_for
 from tests.providers.factories import ConnectionFactory
+from tests.support.clients import sign_in
 
 METRIC_CHECK_PLAYBOOK = """
 version: 1
@@ -63,7 +63,7 @@ def test_plan_includes_connection_and_check_parameters(scenario: Any, vendor: Fa
     assert planned_step["check"]["name"] == "loss_share"
     assert planned_step["check"]["parameters"] == {"window_minutes": 5, "below": 1}
     assert planned_step["gives_up_seconds"] == 3
-    page = browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    page = sign_in(scenario.ava, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Share of failed requests over 5 min, below 1%" in page
 
 
@@ -75,7 +75,7 @@ def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor
     assert step.message == "Share of failed requests: 0.2% over 5 min (1200 samples); expected below 1%."
     assert step.readings == [{"mark": "done", "text": step.message}]
     assert any("Foreign: Share of failed requests" in text for text in LogLine.objects.values_list("text", flat=True))
-    assert "Foreign" in browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "Foreign" in sign_in(scenario.ava, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
 def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) -> None:
@@ -148,10 +148,10 @@ def test_playbook_fits_only_where_check_connections_exist(scenario: Any, vendor:
     scenario.publish(METRIC_CHECK_PLAYBOOK)
     assert "asks" in library.list_applicable_slugs(scenario.environment)
     url = f"/rollbacks/new/?incident={scenario.incident.pk}"
-    assert "Unavailable playbooks" not in browser_for(scenario.rae).get(url).content.decode()
+    assert "Unavailable playbooks" not in sign_in(scenario.rae, force=True).get(url).content.decode()
     scenario.environment.connections.filter(role="metrics").delete()
     assert "asks" not in library.list_applicable_slugs(scenario.environment)
-    assert "is missing connections: Metrics" in browser_for(scenario.rae).get(url).content.decode()
+    assert "is missing connections: Metrics" in sign_in(scenario.rae, force=True).get(url).content.decode()
 
 
 @pytest.mark.parametrize(("minutes", "seconds"), [(None, 5.0), (1, 5.0), (5, 10.0), (60, 30.0)])

@@ -33,7 +33,6 @@ from apps.status_pages.updates.run_status import describe_phase, get_noun
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from rollback_portal.client.watching import run_lines
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.client.support.command_line import run_cli
@@ -41,6 +40,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, make_worse, store_rounds
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["run_cli"]
 FAILING_CHECK = "  - {name: Check, check: {path: /api/health, status: 418, within_seconds: 1}, on_failure: ask}\n"

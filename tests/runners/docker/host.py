@@ -16,7 +16,7 @@ from pathlib import Path
 
 from tests.compose.engine import PrivateEngine
 from tests.compose.shell import run
-from tests.instance.watching import eventually
+from tests.support.waiting import wait_until
 
 CLONE_NEWNET = 0x40000000
 # Serves its version on $PORT, if that is set.
@@ -107,7 +107,7 @@ class TeamProject:
 
     def _start(self, build_option: str) -> None:
         self.docker("compose", "up", "--detach", build_option)  # `--wait` fails if a one-off service exits
-        eventually(lambda: not self.docker("ps", "--quiet", "--filter=health=starting"))
+        wait_until(lambda: not self.docker("ps", "--quiet", "--filter=health=starting"))
 
     def list_versions(self) -> set[str]:
         """Return the versions in all containers of `web` and `worker`."""

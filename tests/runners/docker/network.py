@@ -16,8 +16,8 @@ from tests.adapters.support.relay import write_certificate
 from tests.compose.engine import run_daemon
 from tests.compose.shell import run
 from tests.descriptors import wait_until_readable
-from tests.instance.watching import eventually
 from tests.runners.docker.host import listen_in_namespace
+from tests.support.waiting import wait_until
 
 GATEWAY_IP, HOST_IP = "192.0.2.1", "192.0.2.2"  # exist only in the two namespaces
 
@@ -53,7 +53,7 @@ def connect_host(host_pid: int, portal_port: int, directory: Path) -> Iterator[N
     """Start the gateway, which terminates TLS and relays to the portal on this machine's loopback interface."""
     with run_daemon(["unshare", "--net", "sleep", "infinity"], directory / "gateway.log") as gateway:
         own_namespace = os.readlink("/proc/self/ns/net")
-        eventually(lambda: os.readlink(f"/proc/{gateway.pid}/ns/net") != own_namespace, description="the gateway")
+        wait_until(lambda: os.readlink(f"/proc/{gateway.pid}/ns/net") != own_namespace, description="the gateway")
         run(enter_namespace(gateway.pid, *f"ip link add eth0 type veth peer name eth0 netns {host_pid}".split()))
         for pid, ip_address in ((gateway.pid, GATEWAY_IP), (host_pid, HOST_IP)):
             for command in (f"ip address add {ip_address}/30 dev eth0", "ip link set eth0 up", "ip link set lo up"):

@@ -23,8 +23,9 @@ from rollback_portal.runner.config.loading import load_configuration
 from rollback_portal.runner.local.target import list_local_targets
 from tests.releases.support.release_verdicts import check_gate
 from tests.runners.docker.host import TeamProject, build_service
-from tests.runners.processes import RunnerProcess, wait_until
+from tests.runners.processes import RunnerProcess
 from tests.runners.team import RunnerTeam
+from tests.support.waiting import wait_until
 
 RUNNER_ID = 61234  # a user and a group that own nothing else
 
@@ -193,7 +194,7 @@ def test_local_rollback_as_root_of_latest_images_that_the_portal_never_saw(serve
     report = fetch_host_report(environment, within_seconds=20, refresh=True)
     environment = apply_host_report(environment, report)
     assert environment.live.version == good
-    wait_until(Event.objects.filter(kind="runner.local_rollback_reported").exists)  # sent by another thread
+    wait_until(Event.objects.filter(kind="runner.local_rollback_reported").exists, timeout=30)  # sent by another thread
     assert check_gate(environment, "v1.4.0"), "the bad release's version is not registered yet"
     team.register("v1.4.0", reference=bad)
     environment.refresh_from_db()

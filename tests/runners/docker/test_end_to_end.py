@@ -15,11 +15,11 @@ from tests.acceptance.instance import PortalInstance, build_token_command, runni
 from tests.chromium import shared_browser
 from tests.compose.engine import run_daemon
 from tests.compose.shell import run
-from tests.instance.watching import eventually
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.docker.network import GATEWAY_IP, Network, connect_host, enter_namespace
 from tests.stories import actions
 from tests.stories.cast import TIMEOUT_MS, DemoUsers, find_visible
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.story
 
@@ -66,7 +66,7 @@ def runner_id(api, network, project, tmp_path) -> Iterator[str]:
     enrol_options = [f"--url={network.portal_url}", f"--ca-file={network.ca_file}", state_option]
     run([*command, "enrol", *enrol_options], stdin=runner["enrolment_token"])
     with run_daemon([*command, "run", f"--config={config_path}", state_option], log_path) as process:
-        eventually(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
+        wait_until(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
         assert process.poll() is None, log_path.read_text()
         yield runner["id"]
 
@@ -119,7 +119,7 @@ def test_container_behind_a_firewall_is_rolled_back_and_forward(project, network
     register(api, "1.0", good=True)
     deploy(project, "2.0")
     register(api, "2.0")
-    eventually(lambda: get_environment(api)["live"]["version"] == "2.0", description="the bad release")
+    wait_until(lambda: get_environment(api)["live"]["version"] == "2.0", description="the bad release")
 
     incident = {"title": "Checkout fails", "severity": "P1", "service": "shop", "environment": "production"}
     incident_url = api.post("/incidents", incident).expect_status(201)["html_url"]
@@ -133,7 +133,7 @@ def test_container_behind_a_firewall_is_rolled_back_and_forward(project, network
     deploy(project, "3.0")
     register(api, "3.0")
     assert network.fetch(network.host_pid, APP_PORT) == "1.0", "the hold blocks the next deployment"
-    eventually(lambda: get_environment(api)["pinned"], description="the pin")
+    wait_until(lambda: get_environment(api)["pinned"], description="the pin")
 
     page = users.open(REQUESTER, plan_path, team=TEAM)
     find_visible(page, "link", "^Roll forward").click()

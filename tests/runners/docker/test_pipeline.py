@@ -21,16 +21,16 @@ from rollback_portal.runner.compose.files import add_hold
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.rollback import Rollback as ComposeRollback
 from rollback_portal.runner.protocol import JobResult, JobStatus
-from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.instance.watching import eventually
 from tests.providers.factories import ConnectionFactory
 from tests.runners.docker.host import build_job, build_service
 from tests.runners.in_process import InProcessRunner
 from tests.runners.processes import RunnerProcess
 from tests.runners.records import create_enrolled_runner
 from tests.runners.team import RunnerTeam
+from tests.support.clients import make_api_client
+from tests.support.waiting import wait_until
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 PLAYBOOK = """
@@ -229,7 +229,7 @@ def test_build_is_a_target_although_it_was_replaced_before_the_first_poll(projec
     runner = RunnerProcess(tmp_path, config, team.variables)
     try:
         runner.start()
-        eventually((runner.state_directory / "targets/compose/shop/history.json").exists)
+        wait_until((runner.state_directory / "targets/compose/shop/history.json").exists)
         project.import_and_start("bad", "shop")
         team.connect("compose")
         poll()
@@ -258,7 +258,7 @@ def test_one_operator_retries_an_interrupted_switch(project, team, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(Project, "run_compose", lambda *_: JobResult(JobStatus.INTERRUPTED, "The runner stopped."))
         run = team.run_rollback("v1")
-    eventually(lambda: has_reached("needs_operator"))
+    wait_until(lambda: has_reached("needs_operator"))
     assert Rollback.objects.get().steps.get().attempts.count() == 1, "it is never retried automatically"
     verdict = Attempt.objects.get().reconciliation_message
     assert "web uses shop:v2" in verdict

@@ -12,9 +12,9 @@ import pytest
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
-from tests.instance.watching import eventually
 from tests.runners.docker.host import TeamProject, build_job, build_service
 from tests.runners.support.target import registry
+from tests.support.waiting import wait_until
 
 __all__ = ["registry"]
 
@@ -137,7 +137,7 @@ def test_job_and_data_store_that_share_the_tag_are_not_started(project):
     )
     (project.directory / ".env").write_text("TAG=2.0\n")
     project.docker("compose", "--profile=background", "up", "--detach")
-    eventually(lambda: client.fetch_status()["problem"] == "")
+    wait_until(lambda: client.fetch_status()["problem"] == "")
     container_ids = project.docker("compose", "ps", "--all", "--quiet", "rows", "prepare")
     assert client.run_preflight("1.0")["deploy_mode"] == "held", "TAG would downgrade the data store"
 
@@ -298,7 +298,7 @@ def test_failed_health_check_reports_what_runs_and_is_never_healthy(project):
         processes = client.fetch_status()["processes"]
         return {process["name"]: bool(process["restarts"]) for process in processes if process["is_crashing"]}
 
-    eventually(lambda: list_crashes() == {"worker-1": True, "mailer-1": False}, within=30)
+    wait_until(lambda: list_crashes() == {"worker-1": True, "mailer-1": False}, timeout=30)
 
 
 def test_quiet_project_is_polled_without_a_process_and_no_change_is_missed(project, cli_path):
@@ -325,7 +325,7 @@ def test_quiet_project_is_polled_without_a_process_and_no_change_is_missed(proje
     project.docker("rmi", "shop:1.0")
     assert [entry["version"] for entry in fetch_without_processes()["releases"] if not entry["available"]] == ["1.0"]
     project.docker("exec", container, "/busybox", "touch", "/broken")
-    eventually(lambda: fetch_without_processes()["problem"] == "Service web is unhealthy.")
+    wait_until(lambda: fetch_without_processes()["problem"] == "Service web is unhealthy.")
     project.docker("stop", container)
     assert "has exited" in fetch_without_processes()["problem"]
     project.docker("rm", container)
@@ -347,7 +347,7 @@ def test_migration_job_is_reported_as_a_rollout(project, exit_code):
 
     with subprocess.Popen(["docker", "compose", "up", "--detach"], cwd=project.directory, env=project.variables) as up:
         try:
-            job_id = eventually(lambda: project.docker("ps", "--quiet"), within=60)
+            job_id = wait_until(lambda: project.docker("ps", "--quiet"), timeout=60)
             assert client.fetch_status()["rollout"] == {"waiting_reason": "Job migrate is running.", "stuck_reason": ""}
             project.docker("exec", "--detach", job_id, "/busybox", "sh", "-c", f"echo {exit_code} > /code")
             up.wait(60)

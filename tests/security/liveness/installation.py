@@ -26,7 +26,6 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.simulators import Simulators
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.accounts.support import invite_links
 from tests.db_triggers import constraints_disabled, triggers_disabled
@@ -36,6 +35,7 @@ from tests.rollbacks.fleet import PLAYBOOK, ROLLBACK_STEP
 from tests.rollbacks.time_travel import backdate_rows, fast_forward
 from tests.security.liveness.browser import Browser, Page
 from tests.security.liveness.model import ROLES, EmergencyRule, Member, Permission, PlaybookKind, Team
+from tests.support.clients import make_api_client, sign_in
 
 NAMES = ("Robin", "Casey", "Imani", "Jonas", "Mei", "Pavel", "Sofia", "Tariq", "Ulla", "Wes", "Yuki", "Zora")
 APPROVER_ROLES = [role for role, permissions in ROLES.items() if Permission.APPROVE in permissions]

@@ -22,8 +22,8 @@ from apps.web.bulk_import.columns import Column
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import build_preview
 from apps.web.bulk_import.table import decode_content, parse_table
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.html import compact_html
+from tests.support.clients import make_api_client, sign_in
 
 COLUMNS = (Column("email", ("mail", "e-mail-adresse"), required=True), Column("name", ("full name",)), Column("note"))
 ROWS = [

@@ -17,8 +17,8 @@ from apps.web.bulk_import.calendar_file import parse_calendar
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview
 from apps.web.bulk_import.table import Row, parse_table
-from tests.accounts.conftest import make_api_client, sign_in
 from tests.html import compact_html
+from tests.support.clients import make_api_client, sign_in
 
 # In each export, line 2 is the active user Ann Lee and line 3 is inactive.
 DIRECTORY_EXPORTS = {
