@@ -40,7 +40,7 @@ class IncidentCause(rest_api.Body):
     """The release that caused the incident, and why it is suspected."""
 
     suspect: str | None = Field(
-        None, description="Deployment ID, or null if the cause is not a release. Omit it to keep the suspect"
+        None, description="Deployment ID, or null if the cause is not a release. Omit it to keep the suspected cause"
     )
     reason: str = ""
 

@@ -313,7 +313,7 @@ class CauseForm(EditForm):
 
     field_dependencies = {"reason": "suspect"}
 
-    suspect = PickerField(label="Suspect release", required=False, empty="Not caused by a release")
+    suspect = PickerField(label="Suspected cause", required=False, empty="Not caused by a release")
     reason = forms.CharField(label="Evidence", max_length=500, required=False)
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
