@@ -225,7 +225,7 @@ def _update_dialog(stored: ChatSubmission, dialog: Dialog) -> None:
         idempotency_key=str(stored.pk),
         attempt_id=str(uuid4()),
         marker=str(stored.pk),
-        reason="Proposal result",
+        reason="Submission result",
         deadline_seconds=TIMEOUT_SECONDS,
     )
     try:

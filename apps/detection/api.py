@@ -101,7 +101,7 @@ def list_monitors(request: Request, listing: Query[rest_api.Listing]) -> rest_ap
     return rest_api.Page(items=[MonitorResponse.from_summary(summary) for summary in summaries], next=page.next)
 
 
-@router.post("/monitors", response={201: MonitorResponse}, summary="Enable automatic rollback proposals")
+@router.post("/monitors", response={201: MonitorResponse}, summary="Enable automatic proposals")
 @rest_api.idempotent
 def create_monitor(request: Request, body: NewMonitor) -> Status[MonitorResponse]:
     """A met trigger proposes a rollback on behalf of the token's owner. A failed verification needs a pre-approval."""
@@ -117,7 +117,7 @@ def create_monitor(request: Request, body: NewMonitor) -> Status[MonitorResponse
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
 
-@router.delete("/monitors/{id}", response={204: None}, summary="Disable automatic rollback proposals")
+@router.delete("/monitors/{id}", response={204: None}, summary="Disable automatic proposals")
 def delete_monitor(request: Request, id: str) -> Status:
     """Also revokes the monitor's pre-approval."""
     rest_api.require_scope(request, rest_api.WRITE)

@@ -82,7 +82,7 @@ class MonitorResponse(ResponseSchema):
     checked_at: Annotated[datetime | None, Formerly("looked_at")] = Field(
         description="When the triggers were last evaluated"
     )
-    problem: str = Field(description="Why the last proposal failed")
+    problem: str = Field(description="Why the last rollback could not be proposed")
     warning: str = Field(description="Set if its playbook is retired or deleted, or a user it needs has lost access")
     is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
     verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")

@@ -72,7 +72,7 @@ class Requirement:
     def gap(self) -> str:
         """Why too few people could give these approvals."""
         reason = get_unsatisfiable_reason(self.approval_request, self.slot_roles, remedy=None)
-        reason = reason or "Everyone who can propose it is needed to approve it, and cannot approve their own proposal."
+        reason = reason or "Everyone who can propose it is needed to approve it, and cannot approve their own request."
         return f"Step {self.position}: {reason}" if self.position else reason
 
 

@@ -52,7 +52,7 @@ def test_change_report_and_bundle_show_who_did_what(scenario: Scenario, approved
     page = browser.get("/audit/changes/").content.decode()
     remarks = [
         "Cleo both published the playbook and approved the rollback",
-        "Ina retired the rule “Strict” less than 24 hours before the proposal",
+        "Ina retired the rule “Strict” less than 24 hours before the rollback was proposed",
     ]
     assert all(remark in page for remark in remarks)
     change = make_api_client(scenario.ava, "read").get("/api/v1/changes").json()["items"][0]

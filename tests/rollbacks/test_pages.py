@@ -345,7 +345,7 @@ def test_retired_playbook_is_rejected_without_substitution(scenario: Scenario) -
     upkeep.retire(retired_playbook, by=SYSTEM, reason="Replaced")
     response = sign_in(scenario.rae).post("/rollbacks/new/", form)
     assert response.status_code == 422
-    assert "no longer available, so no proposal was created." in compact_html(response)
+    assert "no longer available, so nothing was proposed." in compact_html(response)
     assert not Rollback.objects.exists()
     assert sign_in(scenario.rae).post("/rollbacks/new/", form | {"playbook": other_playbook.slug}).status_code == 302
 

@@ -24,7 +24,7 @@ class TrialSettingsForm(MonitoringForm):
             label="Try the rollback target",
             initial=environment.tries_target,
             widget=forms.Select(choices=[(False, "No"), (True, "Yes, at its deployment URL")]),
-            help_text="Requests these paths daily, after a schema change and on a proposal. This runs the earlier "
+            help_text="Requests these paths daily, after a schema change and before a rollback. This runs the earlier "
             "release's code against this environment's data.",
         )
         self.fields["target_trials_send_headers"] = forms.NullBooleanField(

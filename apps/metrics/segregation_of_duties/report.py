@@ -80,7 +80,7 @@ class Change:
             rule = RuleDetails.parse(event.details)
             remarks.append(
                 f"{event.actor_name} {RULE_EDIT_VERBS[event.kind]} the rule “{rule.name}” less "
-                "than 24 hours before the proposal"
+                "than 24 hours before the rollback was proposed"
             )
         return remarks
 

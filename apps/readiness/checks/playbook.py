@@ -41,7 +41,7 @@ from rollback_portal.sdk.contract import IdempotencyClass
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.text import join_names
 
-REFUSAL_MESSAGE = "A proposal would be refused."
+REFUSAL_MESSAGE = "A rollback would be refused."
 DRY_RUN_INSTRUCTION = "Fix this problem or edit the playbook, then confirm it with a dry run."
 
 
@@ -129,7 +129,7 @@ def _is_better_fit(context: CheckContext, candidate: Definition, default: Defini
 
 def _build_selection_result(context: CheckContext, reason: str, fix: Fix) -> CheckResult:
     assert context.definition is not None
-    message = f"{reason} A proposal would use “{context.definition.name}”."
+    message = f"{reason} A rollback would use “{context.definition.name}”."
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, _get_cause(context, "other_playbook"), fix)
 
 
@@ -139,7 +139,7 @@ def _check_git_file(context: CheckContext) -> CheckResult | None:
     playbook = context.revision.playbook
     if playbook.file_deleted_at is None:
         return None
-    message = f"A proposal would use “{playbook.name}”, which was deleted in Git."
+    message = f"A rollback would use “{playbook.name}”, which was deleted in Git."
     url = reverse("playbooks:playbook", args=[playbook.slug])
     fix = Fix("Restore its file, unlink it from Git, or replace it with another playbook.", url)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"playbook_deleted:{playbook.pk}", fix)
@@ -266,7 +266,7 @@ def _check_coverage(context: CheckContext, plan: PlanPreview) -> CheckResult | N
         instruction = "Test it with a dry run. To clear this, set the step's on_failure to ask."
     else:
         return None
-    message = f"“{plan.definition.name}” was only partly checked, because {reason}. A proposal may be refused."
+    message = f"“{plan.definition.name}” was only partly checked, because {reason}. A rollback may be refused."
     fix = _build_dry_run_fix(context, instruction)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.UNKNOWN, message, _get_cause(context, code), fix)
 

@@ -97,13 +97,13 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
             yield Issue(IssueLevel.BLOCKER, "target_gone", f"{target.version} is no longer available. {reason}")
     blockers = get_approval_blockers(environment, proposal_input.requester, draft.policy_decision, draft.steps)
     if any(blockers) and may_use(proposal_input.requester, emergency.describe_draft(proposal_input, draft)):
-        message = "Too few other users could approve your proposal, so you would start it with break-glass."
+        message = "Too few other users could approve your rollback, so you would start it with break-glass."
         yield Issue(IssueLevel.WARNING, "needs_break_glass", message)
         return
     for blocker in blockers:
         if blocker:  # empty if someone can approve
             # This is only a warning, because another requester might find an approver.
-            yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your proposal. {blocker}")
+            yield Issue(IssueLevel.WARNING, "nobody_can_approve", f"No one could approve your rollback. {blocker}")
 
 
 def iter_finding_issues(findings: Sequence[Finding]) -> Iterator[Issue]:

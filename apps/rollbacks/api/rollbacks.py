@@ -396,7 +396,7 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
     explanation = f"{rule_explanation} Proposing this plan also starts the run"
     if rest_api.APPROVE not in request.token.scopes:
         raise ForbiddenError(
-            f"{explanation}, which requires the approve scope. No proposal was created. Use a token with that "
+            f"{explanation}, which requires the approve scope. Nothing was proposed. Use a token with that "
             "scope, or propose the rollback in the web UI.",
             code="scope_missing",
             needed=rest_api.APPROVE,
@@ -412,7 +412,7 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
             losses = [text for text in details["required"] if text not in details["risks"]]
             details["code"] = "loss_not_accepted" if losses else "risk_not_accepted"
             details["losses"] = losses
-        raise InvalidInputError(f"{explanation}. {error.message} No proposal was created.", **details) from error
+        raise InvalidInputError(f"{explanation}. {error.message} Nothing was proposed.", **details) from error
 
 
 def _apply_control_action(

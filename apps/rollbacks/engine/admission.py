@@ -72,11 +72,11 @@ def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
 
 def _get_cancellation_reason(run: Rollback) -> str:
     if lifecycle.is_stale(run):
-        return "The environment changed while this run was queued. The run changed nothing. Create a new proposal."
+        return "The environment changed while this run was queued. The run changed nothing. Propose it again."
     if verdict := describe_new_verdict(run):  # new evidence against the target release
         return f"{verdict} Nothing was changed. {REPROPOSAL_ADVICE}"
     if database_now() >= run.approval_request.expires_at:
-        return "The approval expired while this run was queued. Nothing was changed. Create a new proposal."
+        return "The approval expired while this run was queued. Nothing was changed. Propose it again."
     return ""
 
 

@@ -184,15 +184,15 @@ def _get_cancellation_reason(status: GroupStatus) -> str:
         return f"{group.incident.reference} was resolved before this stage started."
     has_ended_member = len(status.unfinished) < len(status.members)
     if has_ended_member and not has_started:
-        return "Another run of this rollback ended before the first stage started. Create a new proposal."
+        return "Another run of this rollback ended before the first stage started. Propose a new rollback."
     if now >= status.expires_at:  # an expired approval stops the group only if it has changed nothing yet
         if not has_started:
-            return "The approval expired before every environment was available. Create a new proposal."
+            return "The approval expired before every environment was available. Propose a new rollback."
         if not any(map(paused_runs.has_made_changes, status.members)):
-            return "The approval expired before any request was sent. Create a new proposal."
+            return "The approval expired before any request was sent. Propose a new rollback."
     # Each wait for an operator has its own limit: the length of time for which the approval was valid.
     if group.waiting_since and now - group.waiting_since > status.validity:
-        return "The approval expired while this stage waited for an operator. Create a new proposal."
+        return "The approval expired while this stage waited for an operator. Propose a new rollback."
     return ""
 
 
@@ -225,7 +225,7 @@ def _reserve_and_start(status: GroupStatus) -> None:
     failpoint("reserved")  # crash injection for tests
     if stale_member:
         reason = f"The environment of {stale_member.reference} changed while this rollback was queued."
-        cancel_unstarted(status.members, f"{reason} Create a new proposal.")
+        cancel_unstarted(status.members, f"{reason} Propose it again.")
     else:
         _start_next_stage(status)
 
@@ -262,7 +262,7 @@ def _start_next_stage(status: GroupStatus) -> None:
         if member.group_stage != group.current_stage:
             continue
         if lifecycle.is_stale(member):
-            cancel_unstarted([member], "The environment changed before this stage started. Create a new proposal.")
+            cancel_unstarted([member], "The environment changed before this stage started. Propose a new rollback.")
             continue
         if verdict := describe_new_verdict(member):  # its target release has since been found faulty
             cancel_unstarted([member], f"{verdict} {REPROPOSAL_ADVICE}")

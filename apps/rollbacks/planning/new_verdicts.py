@@ -12,7 +12,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 
-REPROPOSAL_ADVICE = "Create a new proposal with another target, or with a reason for using this one."
+REPROPOSAL_ADVICE = "Propose a new rollback with another target, or with a reason for using this one."
 CAUSE_FINDING_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.INCIDENT_CAUSE}"
 # A verdict takes precedence over every other status of a deployment, except that it is unconfirmed.
 POSSIBLE_VERDICT_STATUSES = frozenset({TargetStatus.ROLLED_BACK, TargetStatus.KNOWN_BAD, TargetStatus.UNCONFIRMED})

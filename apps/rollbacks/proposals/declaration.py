@@ -98,7 +98,7 @@ def declare(unsaved: Incident, *, by: Person) -> Incident:
     )
     if incident.number != unsaved.number:
         raise ConcurrentDeclarationError(
-            "Another incident was declared at the same time, so no proposal was created. Submit it again."
+            "Another incident was declared at the same time, so nothing was proposed. Submit the rollback again."
         )
     return incident
 

@@ -226,7 +226,7 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
         gate_causes = [finding["text"] for finding in draft.findings if finding.get("code") == RETAINED_GATE_CODE]
         reason = " ".join([reason, *gate_causes])
         raise ApplicationError(
-            f"The proposal was not created because no one could approve it. {reason}", code="nobody_can_approve"
+            f"The rollback was not proposed because no one could approve it. {reason}", code="nobody_can_approve"
         )
     warning = build_approval_warning(draft.policy_decision, blockers.start)
     return replace(draft, findings=[*draft.findings, warning]) if warning else draft
@@ -389,7 +389,7 @@ def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, dra
         raise ApplicationError(
             f"The state of {rollback.reference} has changed, so the plan was not updated. Reload the page."
         )
-    cancel(rollback, by=proposal_input.requester, reason="The approval expired. Replaced by a new proposal.")
+    cancel(rollback, by=proposal_input.requester, reason="The approval expired. Replaced by a new rollback.")
     return propose(proposal_input, draft, review_first=True)  # never start before the requester has read the new plan
 
 

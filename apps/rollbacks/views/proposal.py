@@ -100,7 +100,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
     has_valid_playbook = bool(data["playbook"]) and page.playbook_form.is_valid()
     if page.selected is None or not has_valid_playbook:
         raise InvalidInputError(
-            "This playbook is no longer available, so no proposal was created. Select another playbook."
+            "This playbook is no longer available, so nothing was proposed. Select another playbook."
         )
     revision = page.selected.playbook.published
     assert revision is not None

@@ -232,7 +232,7 @@ def test_proposal_is_rejected_without_eligible_approver(scenario: Scenario) -> N
     with pytest.raises(ApplicationError) as exc_info:
         propose(scenario, "P1")
     assert exc_info.value.message.startswith(
-        "The proposal was not created because no one could approve it. Engineering Lead or CTO must approve "
+        "The rollback was not proposed because no one could approve it. Engineering Lead or CTO must approve "
         "this request, but no one has that role. Ada Admin can assign the role on the Users page, for "
         "example to "
     )
