@@ -274,7 +274,7 @@ class Definition:
     triggers: tuple[Trigger, ...] = ()
     decisions: tuple[DecisionRule, ...] = ()
     preconditions: tuple[str, ...] = text_list_field(
-        "Prerequisites and precautions", "One per line. Shown to requesters, approvers and operators."
+        "Prerequisites", "One per line. Shown to requesters, approvers and operators."
     )
     targets: Targets | None = None
     target_minutes: int | None = integer_field("Target duration (minutes)", page="cost", maximum=MAX_TARGET_MINUTES)

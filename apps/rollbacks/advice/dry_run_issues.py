@@ -138,7 +138,7 @@ def iter_step_issues(steps: Sequence[StepSpec], predictions: Mapping[int, StepPr
 
         is_failing = any(status == "failed" for status, _ in prediction.observations)
         if position in precondition_positions and is_failing:
-            message = f"Step {position} is a precondition that currently fails."
+            message = f"Step {position} is a preflight check that currently fails."
             yield Issue(IssueLevel.WARNING, "precondition_failed", message, position)
 
 

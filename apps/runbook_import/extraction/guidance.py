@@ -47,7 +47,7 @@ CATEGORY_DESCRIPTIONS = {
     BlockCategory.APPROVAL: "Imported as required approvers.",
     BlockCategory.CONTACT: "Imported as a contact.",
     BlockCategory.NEEDED: "Imported as a prerequisite.",
-    BlockCategory.PROHIBITION: "Imported as a precaution that approvers and operators see.",
+    BlockCategory.PROHIBITION: "Imported as a prohibition, which is listed with the prerequisites.",
     BlockCategory.LOSS: "Imported as data loss that approvers must accept.",
     BlockCategory.RULE: "Imported as a decision rule.",
     BlockCategory.MESSAGE: "Imported as a message template.",
