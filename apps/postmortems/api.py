@@ -78,7 +78,7 @@ class ReviewedPostmortemRevision(rest_api.Body):
 
 
 class NewActionItem(rest_api.Body):
-    """An action item to prevent a recurrence."""
+    """A follow-up to prevent a recurrence."""
 
     text: str
     owner: str | None = Field(None, description="User ID")
@@ -136,7 +136,7 @@ class PublicPostmortemResponse(rest_api.ResponseSchema):
 
 
 class ActionItemResponse(rest_api.ResponseSchema):
-    """An action item. `id` is that of its checklist item."""
+    """A follow-up. `id` is that of its checklist item."""
 
     id: UUID
     text: str
@@ -234,10 +234,12 @@ def publish_postmortem(request: Request, id: str, body: ReviewedPostmortemRevisi
     return Status(201, PostmortemResponse.from_model(postmortem))
 
 
-@router.post("/incidents/{id}/postmortem/tasks", response={201: ActionItemResponse}, summary="Add an action item")
+@router.post(
+    "/incidents/{id}/postmortem/tasks", response={201: ActionItemResponse}, summary="Add a post-mortem follow-up"
+)
 @rest_api.idempotent
 def create_task(request: Request, id: str, body: NewActionItem) -> Status[ActionItemResponse]:
-    """The action item is added to the incident's checklists. With a due date, it is also tracked as a follow-up."""
+    """The follow-up is added to the incident's checklists. With a due date, it is also tracked until it is done."""
     rest_api.require_scope(request, rest_api.WRITE)
     owner = rest_api.resolve_reference(Person, request, "owner", pk=body.owner) if body.owner else None
     task_fields = body.model_dump(exclude={"owner"})

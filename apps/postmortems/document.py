@@ -57,7 +57,7 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
             parts.append(UNSTORED_METRICS_NOTICE)
         parts.append(metrics_table)
     if tasks := format_tasks(history, zone):
-        parts.append("## Action items\n\n" + "\n".join(tasks))
+        parts.append("## Follow-ups\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
 
 

@@ -102,7 +102,7 @@ def queue_issue(item: Item, incident: Incident) -> None:
         raise ApplicationError(
             "No issue tracker is connected to this environment. Nothing was changed.", code="not_connected"
         )
-    lines = [f"Action item from the {incident.reference} post-mortem: {incident.title}."]
+    lines = [f"Follow-up from the {incident.reference} post-mortem: {incident.title}."]
     if item.owner:
         lines.append(f"Owner: {item.owner.name}.")
     if item.due_at:

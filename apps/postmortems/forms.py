@@ -28,7 +28,7 @@ HINTS = {
     "impact": "Describe who was affected, how, for how long, and any data loss.",
     "causes": "Why did it fail? What did testing miss? How did it pass the CI/CD gates?",
     "went_well": "List the practices to keep.",
-    "went_badly": "List what to improve, and add an action item for each.",
+    "went_badly": "List what to improve, and add a follow-up for each.",
 }
 
 

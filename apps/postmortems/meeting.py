@@ -19,7 +19,7 @@ MAX_MEETING_DELAY = timedelta(hours=24)  # after resolution, while memories are 
 AGENDA = (
     "1. Timeline review",
     "2. Root cause: why did it fail, what did testing miss, and how did it pass the CI/CD gates?",
-    "3. Action items, owners and due dates",
+    "3. Follow-ups, owners and due dates",
     "4. Process improvements",
 )
 

@@ -83,7 +83,7 @@ def _poll_issue(task: TrackedTask) -> bool:
         issue_name = tracker.issue_at(config, notification.external_url)
         issue_status = tracker.fetch_issue_status(config, issue_name) if issue_name else None
     except (ProviderError, DecryptionError, EncryptionKeysError) as error:
-        logger.info("Could not fetch the tracker issue for an action item: %s", error)
+        logger.info("Could not fetch the tracker issue for a follow-up: %s", error)
         return False
     if issue_status is None or not issue_status.closed:
         return False

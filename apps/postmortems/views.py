@@ -273,9 +273,7 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     form = _build_task_form(request, incident, request.POST)
     if form.is_valid() and not is_restore(request):
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
-        confirm_explicit_save(
-            request, "Action item added. It is tracked with the incident's follow-ups until it is completed."
-        )
+        confirm_explicit_save(request, "Follow-up added.")
         return redirect("postmortems:postmortem", pk)
     context = {
         "incident": incident,

@@ -82,19 +82,19 @@ def test_full_storage_is_reported_and_does_not_prevent_saving(page, postmortem):
 def test_action_item_survives_a_reload_unless_it_was_cancelled(page, postmortem, incident, tom, monkeypatch):
     monkeypatch.setattr("apps.core.pickers.picker.MAX_PLAIN_CHOICES", 0)
     page.goto(postmortem.get_absolute_url())
-    page.get_by_label("Add action item").click()
+    page.get_by_label("Add follow-up").click()
     page.get_by_label("Description").fill("Never mind")
     page.get_by_role("button", name="Cancel").click()
     assert count_stored_drafts(page) == 0
 
-    page.get_by_label("Add action item").click()
+    page.get_by_label("Add follow-up").click()
     page.get_by_label("Description").fill("Alert on key expiry")
     page.get_by_label("Due date").fill(f"{incident.resolved_at.year + 1}-01-31")
     page.get_by_role("combobox", name="Owner").fill("Tom")
     page.get_by_role("option", name="Tom Lead").click()
     page.reload()
     submit(page, "Restore changes")
-    submit(page, "Add action item")
+    submit(page, "Add follow-up")
     (task,) = follow_ups.list_tasks(incident)
     assert (task.item.text, task.item.assignee_label) == ("Alert on key expiry", tom.name)
     assert count_stored_drafts(page) == 0

@@ -212,7 +212,7 @@ def test_picker_reports_an_expired_sign_in(tenant, unreachable_url):
     client.cookies.clear()
     with open_tab(unreachable_url) as tab:
         tab.show(postmortem_page)
-        tab.page.get_by_label("Add action item").click()
+        tab.page.get_by_label("Add follow-up").click()
         tab.page.get_by_role("combobox", name="Owner").fill("Nobody")
         expect(tab.page.get_by_role("listbox")).to_contain_text("Search is unavailable")
 
