@@ -154,7 +154,7 @@ def get_release_blocker(environment: Environment) -> str:
     if environment.live.verification_state == VerificationState.PENDING:
         return f"{environment.live.version} is still being verified."
     if get_active_pin(environment) or environment.host_report.get("pinned"):
-        return "The environment is pinned by an earlier rollback. Roll forward first."
+        return "An earlier rollback is still in effect. Roll forward first."
     is_promoted_manually = environment.host_report.get("by_hand")  # as last reported by the hosting provider
     if is_promoted_manually:
         return "Auto-promotion is off, and restoring the live release would turn it on."

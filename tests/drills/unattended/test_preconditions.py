@@ -145,7 +145,7 @@ TEMPORARY_CONDITIONS = {
     "is reserved": lambda scenario: reservations.reserve(
         scenario.environment, by=scenario.rae, reason="Demo", until=timezone.now() + timedelta(hours=1)
     ),
-    "is pinned": lambda scenario: record_went_live(scenario.environment, scenario.bad, by=SYSTEM, pinned=True),
+    "still in effect": lambda scenario: record_went_live(scenario.environment, scenario.bad, by=SYSTEM, pinned=True),
     "no default rollback target": lambda scenario: Deployment.objects.filter(good=True).update(good=False),
     "within an hour": lambda scenario: DrillSchedule.objects.update(next_run_at=F("next_run_at") - timedelta(hours=2)),
     "no longer an eligible approver": lambda scenario: (

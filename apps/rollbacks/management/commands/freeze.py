@@ -22,7 +22,7 @@ from apps.rollbacks.management.arguments import add_freeze_arguments, get_person
 class Command(BaseCommand):
     """freeze --user EMAIL --reason TEXT [--service SLUG [--environment NAME]] [--all] [--stops deployments]"""
 
-    help = "Freeze rollbacks (the kill switch) or deployments. A deployment freeze can be scheduled."
+    help = "Freeze rollbacks or deployments. A deployment freeze can be scheduled."
     requires_system_checks = []  # they load every URL pattern, which is slow
 
     def add_arguments(self, parser: CommandParser) -> None:
