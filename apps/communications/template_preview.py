@@ -155,7 +155,7 @@ class TemplateRenderer:
 
     def _render_status_pages(self, update: Update) -> Iterator[Rendering]:
         if update.audience == Visibility.INTERNAL:
-            note = "Internal updates do not appear on the public status page or to stakeholders."
+            note = "Team updates do not appear on the public status page or to stakeholders."
             yield Rendering(Channel.STATUS_PAGE, "Status page", Delivery.NOT_IN_AUDIENCE, note)
         else:
             yield self._render_status_page(update)

@@ -111,7 +111,7 @@ def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
         )
     groups = clean_or_raise(form)["groups"]
     role_mentions.set_groups(chat, by=request.person, groups=groups)
-    messages.success(request, "Chat groups saved. They take effect with the next internal update.")
+    messages.success(request, "Chat groups saved. They take effect with the next team update.")
     return redirect("communications:routes")
 
 

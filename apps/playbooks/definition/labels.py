@@ -146,7 +146,7 @@ CHOICE_LABELS: dict[str, str] = {
     "rollback": "Roll back", "forward": "Roll forward", "feature": "Single feature", "settings": "Settings",
     "application": "Application", "data": "Data", "never": "Never", "possible": "Possible", "always": "Always",
     "this": "This playbook", "hotfix": "Hotfix", "later": "Fix later", "sign-in": "Sign-in",
-    "internal": "Internal", "stakeholder": "Stakeholders", "public": "Public", "yes_no": "Yes or no",
+    "internal": "Team", "stakeholder": "Stakeholders", "public": "Public", "yes_no": "Yes or no",
     "safe": "Safe", "disruptive": "Disruptive", "destructive": "Irreversible",
     "before": "Before the run", "during": "During the run", "after": "After the run",
     **{str(choice): label for choice, label in ON_FAILURE_LABELS.items()},

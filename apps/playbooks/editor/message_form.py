@@ -16,7 +16,7 @@ from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.models import Playbook
 
-AUDIENCE_LABELS = {Audience.INTERNAL: "Internal", Audience.STAKEHOLDER: "Stakeholders", Audience.PUBLIC: "Public"}
+AUDIENCE_LABELS = {Audience.INTERNAL: "Team", Audience.STAKEHOLDER: "Stakeholders", Audience.PUBLIC: "Public"}
 BLANK_MESSAGE = Message(name="", audience=Audience.INTERNAL, text="")
 
 

@@ -28,7 +28,7 @@ class StatusUpdateResponse(ResponseSchema):
     phase: str = Field(description="The incident state that the update announces")
     subject: str | None = Field(description="Email subject, if the author set one")
     text: str
-    channel: str | None = Field(description="Chat channel of an internal update")
+    channel: str | None = Field(description="Chat channel of a team update")
     author: str | None = Field(description="The author's name")
     created_at: PreciseTimestamp
     next_update_at: PreciseTimestamp | None

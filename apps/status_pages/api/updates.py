@@ -72,9 +72,7 @@ class NewUpdate(rest_api.Body):
         description="Minutes until the next update (1 to 10080), or 0 or null for no deadline. "
         "If omitted, the interval of the template's playbook, or else of the severity",
     )
-    channel: str | None = Field(
-        None, description="Chat channel for internal updates. Defaults to the template's channel"
-    )
+    channel: str | None = Field(None, description="Chat channel for team updates. Defaults to the template's channel")
 
 
 @router.get("/incidents/{id}/updates", response=rest_api.Page[StatusUpdateResponse], summary="List status updates")

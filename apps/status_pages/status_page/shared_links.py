@@ -54,7 +54,7 @@ def create_link(incident: Incident, *, by: Principal, audience: str, expires_at:
     may_post_update(by, incident).raise_if_denied()
     if audience not in AUDIENCES:
         raise InvalidInputError(
-            "Audience must be stakeholder or public. Internal updates require an account.", field="audience"
+            "Audience must be stakeholder or public. Team updates require an account.", field="audience"
         )
     if expires_at is not None and expires_at <= timezone.now():
         raise InvalidInputError("The expiry time must be in the future.", field="expires_at")
