@@ -19,7 +19,7 @@ BUILT_IN_STEPS: dict[str, tuple[str, dict[str, object]]] = {
     "human": ("Manual step", {"name": "Manual step", "manual": "Manual step"}),
     "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (
-        "Approval gate",
+        "Approval step",
         {"name": "Approve the next steps", "approvals": {"any_of": list(DEFAULT_APPROVALS.any_of), "due_minutes": 10}},
     ),
 }

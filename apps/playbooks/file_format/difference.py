@@ -23,7 +23,7 @@ ENTRY_NAMES = {
     "inputs": ("Input", "title"), "losses": ("Data loss", "text"), "triggers": ("Trigger", "text"),
     "decisions": ("Decision rule", "issue"), "contacts": ("Contact", "name"), "links": ("Link", "title"),
 }  # fmt: skip
-STEP_TYPES: dict[type, str] = {CheckStep: "Automated check", HumanStep: "Manual step", GateStep: "Approval gate"}
+STEP_TYPES: dict[type, str] = {CheckStep: "Automated check", HumanStep: "Manual step", GateStep: "Approval step"}
 UNSET = Field("", None, "")
 
 

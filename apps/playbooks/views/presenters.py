@@ -115,7 +115,7 @@ def _describe_step(step: Step, catalogue: Catalogue, hosts: Collection[str]) -> 
         return _describe_provider_check(step.check, catalogue) if step.check.use else "HTTP check"
     if isinstance(step, HumanStep):
         return "Manual step, evidence required" if step.evidence else "Manual step"
-    return "Approval gate"
+    return "Approval step"
 
 
 def _describe_action(step: ActionStep, catalogue: Catalogue, hosts: Collection[str]) -> str:
