@@ -18,7 +18,9 @@ DEPRECATED_TERMS_RE = re.compile(
     r"|seats?|debts?|loudness|occupanc(?:y|ies)|counterparts?|mails|by\s+hand|at\s+once|under\s+way|puts?\s+back"
     r"|standing\s+agreements?|agreed\s+beforehand|told\s+afterwards|second\s+factor|incident\s+lead|short\s+name"
     r"|outside\s+probe|limit\s+broken|ready\s+texts?|gives\s+up|on\s+paper|working\s+alone|living\s+message"
-    r"|lost\s+for\s+good|false\s+alarms?|first\s+steps)\b",
+    r"|lost\s+for\s+good|false\s+alarms?|first\s+steps|suspect(?:ed)?\s+releases?|(?<!automatic\s)proposals?"
+    r"|precautions?|preconditions?|action\s+items?|kill\s+switch|environment\s+is\s+pinned|internal\s+updates?"
+    r"|approval\s+gates?)\b",
     re.IGNORECASE,
 )
 COMMENT_OR_VARIABLE_RE = re.compile(r"\{%\s*comment.*?endcomment\s*%\}|\{#.*?#\}|\{\{.*?\}\}", re.DOTALL)
@@ -33,6 +35,9 @@ CODE_LITERAL_RE = re.compile(r"\b(?:SELECT|UPDATE|INSERT|WHERE)\b|^(?:query|muta
 # Strings that keep an old term because they are stored, compared or an API field name, by file.
 EXEMPT_TEXT = {
     "apps/approvals/rules/validation.py": "ladder:",
+    "apps/chat/submissions.py": "plan proposals from chat",
+    "apps/portal/navigation/page_search.py": "new create stop kill switch",
+    "apps/postmortems/follow_ups.py": "Post-mortem action items",
     "rollback_portal/adapters/gitlab/environment_rollback.py": "under way",
     "apps/providers/connections/allauth_adapters.py": "second factor",
     "rollback_portal/adapters/vercel/variable_restore.py": "Put back by the rollback portal",
@@ -76,6 +81,7 @@ def find_deprecated_terms(text: str) -> list[str]:
     ("text", "terms"),
     [
         ("Nobody took the seat.", ["Nobody", "seat"]),
+        ("Enable automatic proposals, or create a proposal.", ["proposal"]),
         ("Restore it by\nhand.", ["by\nhand"]),
         ("Permissions: {deeds}. See `ladder`, nobody_agrees, debt.created and /debts.", []),
     ],

@@ -176,7 +176,7 @@ messages:
 
       Resolution: the release was rolled back.
 
-      Action items and due dates:
+      Tasks and due dates:
 
 checklists:
   - title: Manual verification
