@@ -6,6 +6,7 @@ import ast
 import configparser
 import re
 from collections.abc import Iterator
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -33,9 +34,13 @@ from tests.conventions.tables import settings
 from tests.conventions.tables.markdown import GeneratedTable
 from tests.conventions.tables.registry import GENERATED_TABLES
 
+# A path, or `apps/x.py: f()`, alone or within a command. Patterns such as `tests/<app>/` do not match.
 CODE_REFERENCE_RE = re.compile(
-    r"((?:apps|rollback_portal|tests|templates|static|bin|playbooks)/[\w./-]*\w)(?:: (\w+)\(\))?"
+    r"(?<!\S)((?:apps|rollback_portal|tests|templates|static|bin|playbooks)/[\w./-]*)(?:: (\w+)\(\))?(?=\s|::|$)"
 )
+TEST_MODULE_RE = re.compile(r"-m (tests(?:\.\w+)+)")
+SHELL_BLOCK_RE = re.compile(r"```sh\n(.*?)```", re.DOTALL)
+TEST_READMES = tuple(sorted(ROOT.glob("tests/*/README.md")))
 IMAGE_RE = re.compile(r"images/[\w-]+\.png")
 DEFINITION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 LINK_RE = re.compile(r"\]\(([^)\s]+)\)")
@@ -45,7 +50,7 @@ CODE_ARG_INDEX = {"error": 0, "warning": 0, "Finding": 1}  # position of a findi
 # --- links and names of files ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
+@pytest.mark.parametrize("path", DOCUMENTS + TEST_READMES, ids=get_relative_path)
 def test_every_relative_link_resolves(path: Path) -> None:
     broken = []
     for link in LINK_RE.findall(path.read_text()):
@@ -64,23 +69,36 @@ def _get_anchors(path: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
+@pytest.mark.parametrize("path", DOCUMENTS + TEST_READMES, ids=get_relative_path)
 def test_referenced_files_and_functions_exist(path: Path) -> None:
-    missing = []
-    for file_path, function in (
-        reference for word in find_code_spans(path.read_text()) if (reference := _parse_code_reference(word))
-    ):
+    assert _find_missing_references(path.read_text()) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "missing"),
+    [
+        ("`ALL=1 bin/test tests/absent.py::test_x`", ["tests/absent.py"]),
+        ("```sh\nbin/test tests/absent/ -x\n```", ["tests/absent/"]),
+        ("`python -m tests.absent`", ["tests.absent"]),
+        ("`apps/core/leases.py: absent()`", ["apps/core/leases.py: absent()"]),
+        ("`tests/<app>/support/`", []),
+    ],
+    ids=["command", "shell block", "module", "function", "pattern"],
+)
+def test_missing_references_are_found(text: str, missing: list[str]) -> None:
+    assert _find_missing_references(text) == missing
+
+
+def _find_missing_references(text: str) -> list[str]:
+    """Return the paths, functions and test modules that code spans or shell blocks name but that do not exist."""
+    code = "\n".join([*find_code_spans(text), *SHELL_BLOCK_RE.findall(text)])
+    missing = [module for module in TEST_MODULE_RE.findall(code) if find_spec(module) is None]
+    for file_path, function in CODE_REFERENCE_RE.findall(code):
         if not (ROOT / file_path).exists():
             missing.append(file_path)
         elif function and function not in _get_function_names(file_path):
             missing.append(f"{file_path}: {function}()")
-    assert missing == []
-
-
-def _parse_code_reference(word: str) -> tuple[str, str] | None:
-    """Parse a code span such as `apps/x.py: f()` into (path, function name or ""), or return None."""
-    match = CODE_REFERENCE_RE.fullmatch(word.split("::")[0])
-    return (match[1], match[2] or "") if match else None
+    return missing
 
 
 def _get_function_names(name: str) -> set[str]:

@@ -206,7 +206,7 @@ COVERED_THREATS: dict[int, tuple[str, tuple[str, ...]]] = {
         "unexpected content types",
         (ROW_TESTS + "test_row_33_form_encoded_api_body_and_excess_form_fields_are_rejected",),
     ),
-    34: ("oversized headers", (SOCKETS + "test_row_34_oversized_headers_are_handled_quickly",)),
+    34: ("oversized headers", (SOCKETS + "test_row_34_oversized_headers_do_not_stall_the_server",)),
     35: (
         "out-of-order, backdated or unknown events",
         (

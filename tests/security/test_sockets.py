@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import socket
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -19,7 +18,6 @@ WEBHOOK_PATH = b"/hooks/vercel/0195f0a0-0000-7000-8000-000000000000"
 HOST = b"Host: testserver\r\n"
 JSON = b"Content-Type: application/json\r\n"
 GZIPPED = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\xff"
-MAX_RESPONSE_SECONDS = 5.0  # catches slow parsing but tolerates a busy machine
 
 
 @pytest.fixture(scope="module")
@@ -202,8 +200,7 @@ OVERSIZED_HEADERS = {
 
 
 @pytest.mark.parametrize("headers", OVERSIZED_HEADERS.values(), ids=OVERSIZED_HEADERS.keys())
-def test_row_34_oversized_headers_are_handled_quickly(port: int, headers: bytes) -> None:
-    started_at = time.monotonic()
+def test_row_34_oversized_headers_do_not_stall_the_server(port: int, headers: bytes) -> None:
+    """`send_raw` raises TimeoutError if the server stalls."""
     response = send_raw(port, build_request(b"GET", b"/accounts/login/", headers))
     assert set(parse_statuses(response)) <= {200, 400, 413, 431}, response[:300]
-    assert time.monotonic() - started_at < MAX_RESPONSE_SECONDS

@@ -1,7 +1,6 @@
 """Queueing, retries, crashes and misbehaving receivers."""
 
 import threading
-import time
 from dataclasses import replace
 from datetime import timedelta
 
@@ -183,15 +182,16 @@ def test_huge_response_is_not_read(receiver, environment):
 def test_trickling_response_times_out(receiver, environment, monkeypatch):
     def trickle(request, connection):
         connection.sendall(b"HTTP/1.1 200 OK\r\nX-Slow: ")
-        while not receiver.server.released.wait(0.02):
+        for _ in range(400):
+            if receiver.server.released.wait(0.02):
+                return
             connection.sendall(b"x")
+        connection.sendall(b"\r\nContent-Length: 0\r\n\r\n")  # a client without a deadline gets a valid response
 
     monkeypatch.setattr(sending, "TIMEOUT_SECONDS", 0.3)
     receiver.server.respond = trickle
     declare(environment)
-    started_at = time.monotonic()
     assert deliver_webhooks() == 1
-    assert time.monotonic() - started_at < http_client.READ_TIMEOUT_SECONDS
     assert WebhookDelivery.objects.get().state == "pending"
 
 

@@ -1,4 +1,4 @@
--- Generated from the migrations by `python -m tests.instance.schema_dump`. Do not edit.
+-- Generated from the migrations by `python -m tests.portal.schema_dump`. Do not edit.
 
 CREATE EXTENSION IF NOT EXISTS pg_trgm WITH SCHEMA public;
 

@@ -78,7 +78,11 @@ def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor
     assert "Foreign" in sign_in(scenario.ava, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
-def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) -> None:
+def test_failing_check_fails_step_at_timeout(
+    scenario: Any, vendor: FakeVendor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Longer than `scenario.run` waits, so the run ends only if the last poll is brought forward to the timeout.
+    monkeypatch.setattr(provider_checks, "get_poll_seconds", lambda planned_step: 3600)
     vendor.rate = 7.5
     rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "failed"
@@ -89,10 +93,7 @@ def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) 
     assert len(vendor.requested_paths) == 2, "polled only at the start and at the timeout"
     assert step.started_at
     assert step.finished_at
-    duration = (step.finished_at - step.started_at).total_seconds()
-    assert 3 <= duration < provider_checks.get_poll_seconds(PlannedStep(get_first_planned_step(rollback))), (
-        "the last poll happens at the timeout, not after a full poll interval"
-    )
+    assert (step.finished_at - step.started_at).total_seconds() >= 3, "the step does not fail before its timeout"
 
 
 def test_unreadable_check_does_not_fail_before_timeout(scenario: Any, vendor: FakeVendor) -> None:
