@@ -63,6 +63,7 @@ nav:
       - start/demo.md
       - start/tutorial.md
       - start/own-server.md
+      - start/small-teams.md
       - start/concepts.md
   - Respond:
       - respond/acknowledge-a-page.md
@@ -103,6 +104,7 @@ nav:
       - Playbooks:
           - configure/suggested-playbooks.md
           - configure/write-a-playbook.md
+          - configure/templates-and-checklists.md
           - configure/import-a-runbook.md
           - configure/playbooks-in-git.md
           - configure/automatic-rollbacks.md
@@ -127,6 +129,7 @@ nav:
           - administer/monitoring.md
           - administer/backup-and-restore.md
           - administer/upgrade.md
+          - administer/move-the-portal.md
           - administer/tokens.md
           - administer/rotate-keys.md
           - administer/export-evidence.md
@@ -137,6 +140,7 @@ nav:
           - administer/single-sign-on.md
           - administer/scim.md
           - administer/import-data.md
+          - administer/organisations.md
   - Behaviour:
       - Incidents and rollbacks:
           - behaviour/incidents.md

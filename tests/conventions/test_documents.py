@@ -118,6 +118,11 @@ def test_index_links_to_every_document() -> None:
     assert existing <= linked
 
 
+def test_index_links_to_each_page_once() -> None:
+    pages = [link.partition("#")[0] for link in LINK_RE.findall(read_document("index.md"))]
+    assert {page for page in pages if pages.count(page) > 1} == set()
+
+
 def test_index_links_to_every_provider() -> None:
     linked = set(LINK_RE.findall(read_document("index.md")))
     readmes = {f"../{get_relative_path(path)}" for path in ROOT.glob("rollback_portal/adapters/*/README.md")}
