@@ -7,6 +7,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
@@ -77,13 +78,17 @@ def build_actions(person: Person, team: dict[str, Person], path: str) -> PageAct
 
 def _list_missing_approver_ids(approval_request: ApprovalRequest) -> set[UUID]:
     voters_by_slot = dict(approval_request.votes.values_list("slot", "person"))
-    slot_roles = list(approval_request.slots.exclude(pk__in=voters_by_slot).values_list("roles", flat=True))
+    open_slots = list(approval_request.slots.exclude(pk__in=voters_by_slot))
+    slot_roles = [slot.roles for slot in open_slots]
     if not slot_roles:
         return set()
     # A slot without roles accepts any role.
     roles = [role for accepted_roles in slot_roles for role in accepted_roles] if all(slot_roles) else []
-    eligible_ids = get_eligible_assignments(approval_request, roles).values_list("person", flat=True)
-    return set(eligible_ids).difference(voters_by_slot.values())
+    eligible_ids = set(get_eligible_assignments(approval_request, roles).values_list("person", flat=True))
+    for slot in open_slots:
+        if slot.substitutes_from and slot.substitutes_from <= timezone.now():
+            eligible_ids.update(slot.substitutes)
+    return eligible_ids.difference(voters_by_slot.values())
 
 
 def get_runs_awaiting_commit(person: Person) -> QuerySet[Rollback]:

@@ -366,7 +366,7 @@ def _update_site_urls(team: Team, organisation: Organisation, simulator_info: Si
 
 
 def _write_sign_ins(data_dir: Path, password: str) -> None:
-    """Write the email addresses and shared password that bin/demo prints."""
+    """Write the list of all accounts, with their shared password."""
     lines = [f"Password for all accounts: {password}", ""]
     for team in TEAMS:
         lines.append(team.name)

@@ -12,9 +12,12 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Person, User
+from apps.approvals.requests import request_approval
 from apps.core.ids import new_id
+from apps.demo.bar import build_actions
 from apps.demo.events import ACCOUNT_SWITCHED
 from apps.deployments.services.lifecycle import create_service
+from apps.people.roles.changes import set_substitutes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -109,3 +112,29 @@ def test_no_bar_for_an_account_that_is_reactivated_after_retirement(demo_people:
     call_command("retire-demo", stdout=StringIO())
     Person.objects.update(active=True)
     assert_no_bar(sign_in(demo_people["founder"], force=True))
+
+
+@pytest.mark.parametrize(
+    ("requester_role", "offered_role"), [("incident-commander", "technical-lead"), ("admin", "incident-commander")]
+)
+def test_backup_approver_is_offered_only_once_they_can_approve(
+    db: None, requester_role: str, offered_role: str
+) -> None:
+    organisation = OrganisationFactory()
+    team = {
+        role: PersonFactory(organisation=organisation, roles=[role])
+        for role in ("technical-lead", "incident-commander", "admin")
+    }
+    set_substitutes(team["incident-commander"].roles.get(), [team["technical-lead"]], by=SYSTEM)
+    approval_request = request_approval(
+        organisation=organisation,
+        kind="test.question",
+        title="Hotfix",
+        subject=organisation,
+        requester=team[requester_role],
+        content={},
+        rule={"all_of": ["incident-commander"]},
+        due_minutes=15,
+    )
+
+    assert build_actions(team[requester_role], team, approval_request.url).approver_role == offered_role

@@ -220,7 +220,9 @@ class Startup:
         print(f"\nReady after {startup_seconds:.1f}s: {self._env['BASE_URL']}\n", flush=True)
         demo_accounts_file = self._data_dir.sign_ins
         if self._is_demo and demo_accounts_file.exists():
-            print(demo_accounts_file.read_text(), flush=True)
+            print("Open it and select Incident Commander, or sign in as incident-commander@motion-mavericks.example")
+            print(f"Password for all accounts: {self._data_dir.demo_password.read_text().strip()}")
+            print(f"Other accounts: {demo_accounts_file}\n")
             print(f"To make a rollback fail, open Demo controls: {self._env['BASE_URL']}/demo/controls/\n", flush=True)
         elif setup_url:
             print(f"Complete setup with this one-time link:\n  {setup_url}\n", flush=True)
