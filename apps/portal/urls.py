@@ -5,7 +5,7 @@ from django.urls import URLPattern, URLResolver, include, path
 
 from apps.portal.monitoring import health
 from apps.portal.monitoring.metrics import metrics
-from apps.portal.navigation import sidebar
+from apps.portal.navigation import features, sidebar
 from apps.portal.views import client_zipapp, webhooks
 from apps.portal.views.gallery import gallery
 from apps.rollbacks.views.local_reports import receive_local_rollback
@@ -19,6 +19,7 @@ handler500 = "apps.portal.http.errors.server_error"
 urlpatterns: list[URLPattern | URLResolver] = [
     path("readyz", health.readiness, name="readyz"),
     path("metrics", metrics, name="metrics"),
+    path("features/", features.list_features, name="features"),
     path("sidebar/", sidebar.sidebar_fragment, name="sidebar"),
     path("rollback-portal.pyz", client_zipapp.download, name="client_file"),
     path("runner.pyz", client_zipapp.download_runner, name="runner_zipapp"),

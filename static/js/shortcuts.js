@@ -16,7 +16,7 @@
     if (event.target.closest?.("input, textarea, select, [contenteditable]") || document.querySelector("dialog[open]")) return;
     if (Date.now() - prefixPressedAt < 1500 && event.key.length === 1) {
       prefixPressedAt = 0;
-      const navLink = [...document.querySelectorAll(".sidebar [data-key]")].find((link) => link.dataset.key === event.key);
+      const navLink = document.querySelector(`#shortcuts [data-key="${CSS.escape(event.key)}"]`);
       if (navLink) return navLink.click();
     }
     if (actions[event.key]) {

@@ -34,8 +34,8 @@ def test_sidebar_lists_most_severe_incidents_and_refreshes(settings, ada, monkey
         page.get_by_text(f"User menu for {ada.name}").click()
         page.get_by_role("button", name="Dark").click()
         assert list_accessibility_issues(page) == []
-        page.keyboard.type("gs")
-        page.wait_for_url("**/services/")
+        page.keyboard.type("gc")  # a section that is not in the sidebar yet
+        page.wait_for_url("**/people/on-call/")
         assert page.evaluate("getComputedStyle(document.body).colorScheme") == "dark"
 
 
@@ -47,5 +47,6 @@ def test_settings_are_reachable_on_a_phone_without_javascript(settings, ada):
         page.get_by_role("button", name="More", exact=True).click()
         page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_role("button", name="All settings").click()
+        page.get_by_role("navigation", name="Settings").get_by_role("link", name="More features").click()
         page.get_by_role("link", name="Runners").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Runners")

@@ -43,6 +43,7 @@ def test_only_user_rolls_back_and_deploys_the_fix(users, provider_simulators):
     recover(page, provider_simulators, start_with_self_approval)
 
     assert not BreakGlass.objects.exists()
+    assert_menu_is_small(page, users.url)
 
 
 def test_one_of_two_users_rolls_back_and_deploys_the_fix_on_a_phone(users, provider_simulators):
@@ -57,6 +58,13 @@ def test_one_of_two_users_rolls_back_and_deploys_the_fix_on_a_phone(users, provi
     colleague.get_by_role("textbox", name="Review notes").fill("I was asleep. Good call.")
     press(colleague, "Submit review")
     expect(colleague.locator("main")).to_contain_text("Reviewed by Ben")
+    assert_menu_is_small(page, users.url)
+
+
+def assert_menu_is_small(page, base_url):
+    page.goto(f"{base_url}/people/")
+    expect(page.locator("#sidebar nav:not([data-sidebar-part]) > a")).to_have_count(7)
+    assert 0 < page.locator("#settings-menu a").count() <= 7
 
 
 def follow(page, name):

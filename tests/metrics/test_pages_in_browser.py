@@ -21,7 +21,7 @@ def page(settings, monkeypatch, ian):
     with localhost_site(settings) as base_url, open_page(base_url) as page:
         page.set_viewport_size(DESKTOP_SCREEN)
         sign_in_with_password(page, ian.email)
-        page.get_by_role("link", name="Insights").wait_for()
+        page.get_by_role("link", name="More features").wait_for()
         yield page
 
 

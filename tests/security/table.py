@@ -146,6 +146,7 @@ AUTHENTICATION = {
     "providers:runner_job_start": public("authenticated by the runner's token"),
     "providers:runner_job_output": public("authenticated by the runner's token"),
     "providers:runner_job_result": public("authenticated by the runner's token"),
+    "features": SIGNED_IN,
     "sidebar": SIGNED_IN,
     "gallery": public("sample content, available only in demo mode"),
     "gallery_page": public("sample content, available only in demo mode"),

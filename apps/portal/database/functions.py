@@ -22,6 +22,7 @@ DECLARING_MODULES = (
     "apps.releases.targets.eligibility",
     "apps.releases.targets.staleness",
     "apps.getting_started.stages",
+    "apps.portal.navigation.usage",
 )
 EXISTING_NAMES_SQL = "SELECT proname FROM pg_proc WHERE proname = ANY(%s) AND pg_function_is_visible(oid)"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cache
 
 from django.conf import settings
 from django.urls import reverse
@@ -17,7 +18,7 @@ from apps.approvals.requests import acknowledgements
 from apps.approvals.requests.queries import list_awaiting_vote
 from apps.demo.access import has_controls
 from apps.demo.bar import build_bar
-from apps.portal.navigation.menu import build_navigation
+from apps.portal.navigation.links import build_navigation
 from apps.portal.navigation.sidebar import build_sidebar
 from apps.web.requests import Request
 from apps.web.search.query import MAX_QUERY_LENGTH, QUERY_TOO_LONG_MESSAGE
@@ -50,6 +51,7 @@ def page_shell(request: Request) -> dict[str, object]:
     if person is None:
         return base_context
     pending_items = SimpleLazyObject(lambda: list(_iter_pending_items(person, request)))
+    load_sidebar = cache(lambda: build_sidebar(person, request.path))
     return {
         **base_context,
         "shell": {**_get_shell_urls(), "links": _list_demo_links(person)},
@@ -60,8 +62,10 @@ def page_shell(request: Request) -> dict[str, object]:
             {"name": organisation.name, "id": organisation.pk, "current": organisation == request.organisation}
             for organisation in request.organisations
         ],
-        "navigation": SimpleLazyObject(lambda: build_navigation(person, request.path)),
-        "sidebar": SimpleLazyObject(lambda: build_sidebar(person)),
+        "navigation": SimpleLazyObject(
+            lambda: build_navigation(person, request.path, lambda: load_sidebar().used_features)
+        ),
+        "sidebar": SimpleLazyObject(load_sidebar),
         "pending_items": pending_items,
         "search_limit": {"length": MAX_QUERY_LENGTH, "message": QUERY_TOO_LONG_MESSAGE},
     }

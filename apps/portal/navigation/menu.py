@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import Principal, get_permissions, may_in_any_scope
-from apps.core.base_path import with_base_path, without_base_path
+from apps.incidents.permissions import can_see_internal
+from apps.portal.navigation.usage import Feature
 
 
 @dataclass(frozen=True)
@@ -18,6 +19,9 @@ class MenuItem:
     permission: str = SEE_INTERNAL
     other_prefixes: tuple[str, ...] = ()  # subpages outside `url`
     group: str = ""  # its heading in the settings menu
+    feature: Feature | None = None  # if set, the menu omits the page until the feature is in use
+    description: str = ""  # what it is for, in search and under More features
+    key: str = ""  # its own keyboard shortcut after "g"
     keywords: str = ""  # other words that find it in the command palette
     is_organisation_wide: bool = False  # a permission in one service or environment is not enough
 
@@ -42,129 +46,353 @@ class Section:
 
 
 INCIDENT_PAGES = (
-    MenuItem("All incidents", "/incidents/", other_prefixes=("/checklist-items/",)),
-    MenuItem("Post-mortems", "/postmortems/"),
+    MenuItem(
+        "All incidents", "/incidents/", other_prefixes=("/checklist-items/",), description="Open and past incidents."
+    ),
+    MenuItem(
+        "Post-mortems",
+        "/postmortems/",
+        feature=Feature.POSTMORTEMS,
+        description="Write up what went wrong and what you learned.",
+        keywords="postmortem retrospective retro lessons root cause rca",
+    ),
+)
+ALERT_PAGES = (
+    MenuItem(
+        "Alerts",
+        "/alerts/",
+        feature=Feature.ALERTS,
+        description="See the alerts that your monitoring tools have sent.",
+        keywords="alarms firing rejected",
+    ),
 )
 ROLLBACK_PAGES = (
-    MenuItem("All rollbacks", "/rollbacks/", other_prefixes=("/approvals/",), keywords="approvals"),
-    MenuItem("Freezes", "/freezes/"),
-    MenuItem("Break-glass history", "/approvals/break-glass/"),
+    MenuItem(
+        "All rollbacks",
+        "/rollbacks/",
+        other_prefixes=("/approvals/",),
+        description="Proposed, running and finished rollbacks.",
+        keywords="approvals",
+    ),
+    MenuItem(
+        "Freezes",
+        "/freezes/",
+        description="Stop deployments or rollbacks, now or on a schedule.",
+        keywords="block pause prevent lock deploys releases weekend friday holiday christmas moratorium",
+    ),
+    MenuItem(
+        "Break-glass history",
+        "/approvals/break-glass/",
+        feature=Feature.BREAK_GLASS,
+        description="Review who acted without approval in an emergency.",
+        keywords="bypass skipped override alone",
+    ),
 )
 SERVICE_PAGES = (
-    MenuItem("Services", "/services/", other_prefixes=("/deployments/", "/archived-services/", "/environments/")),
+    MenuItem(
+        "Services",
+        "/services/",
+        other_prefixes=("/deployments/", "/archived-services/", "/environments/"),
+        description="Your applications, their environments and releases.",
+    ),
 )
 ON_CALL_PAGES = (
-    MenuItem("On call", "/people/on-call/", keywords="schedule rotation calendar"),
-    MenuItem("Working days", "/people/holidays/"),
+    MenuItem(
+        "On call",
+        "/people/on-call/",
+        feature=Feature.ON_CALL,
+        description="Schedule who is paged, and swap shifts.",
+        keywords="schedule rotation calendar rota roster duty oncall night wake woken turns cover vacation",
+    ),
+    MenuItem(
+        "Working days",
+        "/people/holidays/",
+        feature=Feature.WORKING_DAYS,
+        description="Set the holidays that deadlines skip.",
+        keywords="public bank holidays business office closed",
+    ),
 )
 PLAYBOOK_PAGES = (
-    MenuItem("All playbooks", "/playbooks/", other_prefixes=("/rollbacks/dry-runs/",), keywords="runbooks checklists"),
-    MenuItem("Decision matrix", "/matrix/"),
-    MenuItem("Drills", "/drills/"),
+    MenuItem(
+        "All playbooks",
+        "/playbooks/",
+        other_prefixes=("/rollbacks/dry-runs/",),
+        description="The steps that a rollback runs.",
+        keywords="runbooks checklists",
+    ),
+    MenuItem(
+        "Message templates",
+        "/message-templates/",
+        key="m",
+        description="Edit the messages that playbooks send.",
+        keywords="slack email wording text canned",
+    ),
+    MenuItem(
+        "Decision matrix",
+        "/matrix/",
+        feature=Feature.CUSTOM_PLAYBOOKS,
+        description="See which playbook to use in which situation.",
+        keywords="choose decide symptom",
+    ),
+    MenuItem(
+        "Drills",
+        "/drills/",
+        feature=Feature.DRILLS,
+        description="Practise a rollback before you need one.",
+        keywords="practice rehearse rehearsal exercise test game training simulate",
+    ),
 )
-TEMPLATE_PAGES = (MenuItem("Message templates", "/message-templates/", keywords="slack email"),)
 STATUS_PAGES = (
-    MenuItem("Status page", "/status-page/", ADMINISTER),
-    MenuItem("Maintenance", "/maintenance/", COMMUNICATE),
-    MenuItem("Subscribers", "/subscribers/", ADMINISTER),
+    MenuItem(
+        "Status page",
+        "/status-page/",
+        ADMINISTER,
+        feature=Feature.STATUS_PAGE,
+        description="Show customers whether your services are working.",
+        keywords="public customers outage down uptime banner",
+    ),
+    MenuItem(
+        "Maintenance",
+        "/maintenance/",
+        COMMUNICATE,
+        feature=Feature.STATUS_PAGE,
+        description="Announce planned downtime in advance.",
+        keywords="scheduled planned window warn customers silence mute",
+    ),
+    MenuItem(
+        "Subscribers",
+        "/subscribers/",
+        ADMINISTER,
+        feature=Feature.STATUS_PAGE,
+        description="See who receives status updates by email.",
+        keywords="unsubscribe subscription mailing customers",
+    ),
 )
 INSIGHT_PAGES = (
-    MenuItem("Insights", "/incident-metrics/", keywords="metrics mttr dora"),
-    MenuItem("Targets", "/incident-metrics/performance/", keywords="metrics"),
-    MenuItem("Rollback log", "/rollbacks/log/"),
-    MenuItem("Change report", "/audit/changes/", SEE, keywords="segregation of duties", is_organisation_wide=True),
+    MenuItem(
+        "Insights",
+        "/incident-metrics/",
+        feature=Feature.INSIGHTS,
+        description="See how often incidents happen and how fast you recover.",
+        keywords="metrics mttr dora statistics stats trends charts analytics report recovery long quickly",
+    ),
+    MenuItem(
+        "Targets",
+        "/incident-metrics/performance/",
+        feature=Feature.TARGETS,
+        description="Set goals for detection and recovery times.",
+        keywords="metrics objectives slo sla kpi",
+    ),
+    MenuItem(
+        "Rollback log",
+        "/rollbacks/log/",
+        feature=Feature.INSIGHTS,
+        description="Export each rollback’s reason, result and duration.",
+        keywords="history past csv spreadsheet",
+    ),
+    MenuItem(
+        "Change report",
+        "/audit/changes/",
+        SEE,
+        is_organisation_wide=True,
+        feature=Feature.INSIGHTS,
+        description="Show an auditor who proposed and approved each rollback.",
+        keywords="segregation of duties compliance evidence soc soc2 iso export",
+    ),
 )
 SETTINGS_PAGES = (
-    MenuItem("Getting started", "/start/", ADMINISTER, group="Organisation"),
-    MenuItem("Severities and clients", "/incidents/settings/", group="Organisation"),
-    MenuItem("Audit log", "/audit/", SEE, group="Organisation", is_organisation_wide=True),
-    MenuItem("Users", "/people/", group="Access", keywords="invitations"),
-    MenuItem("Roles", "/people/roles/", group="Access", keywords="permissions"),
-    MenuItem("Groups", "/people/groups/", ADMINISTER, group="Access", keywords="sso"),
-    MenuItem("Provisioning", "/people/provisioning/", ADMINISTER, group="Access", keywords="scim okta entra"),
-    MenuItem("Service tokens", "/people/tokens/", ADMINISTER, group="Access"),
-    MenuItem("Access reviews", "/people/access/", ADMINISTER, group="Access"),
-    MenuItem("Approval rules", "/rules/", other_prefixes=("/eligible-approvers/",), group="Rules"),
     MenuItem(
-        "Unreviewed changes", "/unreviewed-changes/", group="Rules", keywords="baseline", is_organisation_wide=True
+        "Getting started",
+        "/start/",
+        ADMINISTER,
+        group="Organisation",
+        description="Prepare for your first rollback.",
+        keywords="setup onboarding wizard",
     ),
-    MenuItem("Alert rules", "/alert-rules/", other_prefixes=("/automatic-rollbacks/alert-rules/",), group="Rules"),
-    MenuItem("Notification rules", "/notification-rules/", ADMINISTER, group="Rules", keywords="slack email"),
-    MenuItem("Automatic rollbacks", "/automatic-rollbacks/", group="Rules"),
-    MenuItem("Release verification", "/release-verification/", group="Rules"),
+    MenuItem(
+        "Severities and clients",
+        "/incidents/settings/",
+        group="Organisation",
+        feature=Feature.SEVERITIES,
+        description="Define P0 to P3, and list the clients that an incident can affect.",
+        keywords="severity priority levels serious customers",
+    ),
+    MenuItem(
+        "Audit log",
+        "/audit/",
+        SEE,
+        group="Organisation",
+        is_organisation_wide=True,
+        description="See who changed what, and when.",
+        keywords="history activity trail",
+    ),
+    MenuItem(
+        "Users",
+        "/people/",
+        group="Access",
+        description="Invite people, assign their roles and remove their access.",
+        keywords="invitations teammate colleague member",
+    ),
+    MenuItem(
+        "Roles",
+        "/people/roles/",
+        group="Access",
+        feature=Feature.ROLES,
+        description="Choose what each role may do, and name backup approvers.",
+        keywords="permissions rbac restrict limit allowed contractor deputy substitute away",
+    ),
+    MenuItem(
+        "Groups",
+        "/people/groups/",
+        ADMINISTER,
+        group="Access",
+        feature=Feature.GROUPS,
+        description="Assign roles from your single sign-on groups.",
+        keywords="sso oidc login google okta entra identity",
+    ),
+    MenuItem(
+        "Provisioning",
+        "/people/provisioning/",
+        ADMINISTER,
+        group="Access",
+        feature=Feature.PROVISIONING,
+        description="Add and remove users automatically from your company directory.",
+        keywords="scim okta entra sync offboard leavers leave join employees staff accounts",
+    ),
+    MenuItem(
+        "Service tokens",
+        "/people/tokens/",
+        ADMINISTER,
+        group="Access",
+        feature=Feature.SERVICE_TOKENS,
+        description="Give a pipeline or script an API key.",
+        keywords="api ci cd pipeline credentials bot",
+    ),
+    MenuItem(
+        "Access reviews",
+        "/people/access/",
+        ADMINISTER,
+        group="Access",
+        feature=Feature.ACCESS_REVIEWS,
+        description="Confirm who has access, and require two-factor authentication.",
+        keywords="2fa mfa enforce everyone quarterly recertify",
+    ),
+    MenuItem(
+        "Approval rules",
+        "/rules/",
+        other_prefixes=("/eligible-approvers/",),
+        group="Rules",
+        description="Choose who must approve a rollback.",
+        keywords="policy emergency alone",
+    ),
+    MenuItem(
+        "Unreviewed changes",
+        "/unreviewed-changes/",
+        group="Rules",
+        is_organisation_wide=True,
+        feature=Feature.UNREVIEWED_CHANGES,
+        description="Have a second user review changes that affect approvals.",
+        keywords="baseline pending",
+    ),
+    MenuItem(
+        "Alert rules",
+        "/alert-rules/",
+        other_prefixes=("/automatic-rollbacks/alert-rules/",),
+        group="Rules",
+        feature=Feature.ALERT_RULES,
+        description="Open an incident automatically when an alert fires.",
+        keywords="monitoring alarm datadog grafana prometheus sentry",
+    ),
+    MenuItem(
+        "Notification rules",
+        "/notification-rules/",
+        ADMINISTER,
+        group="Rules",
+        feature=Feature.NOTIFICATION_RULES,
+        description="Send incident updates to a chat channel or a mailing list.",
+        keywords="slack email teams discord notify tell post mentions",
+    ),
+    MenuItem(
+        "Automatic rollbacks",
+        "/automatic-rollbacks/",
+        group="Rules",
+        feature=Feature.AUTOMATIC_ROLLBACKS,
+        description="Roll back a bad release without waiting for a person.",
+        keywords="automatically auto itself unattended revert undo errors spike asleep triggers",
+    ),
+    MenuItem(
+        "Release verification",
+        "/release-verification/",
+        group="Rules",
+        feature=Feature.RELEASE_VERIFICATION,
+        description="Set how long a new release is watched, and require staging before production.",
+        keywords="verify healthy check deploy soak bake threshold promote",
+    ),
     MenuItem(
         "Connections",
         "/connections/",
         group="Integrations",
-        keywords="integrations providers slack",
         is_organisation_wide=True,
+        description="Connect your hosting, monitoring and chat tools.",
+        keywords="integrations providers slack",
     ),
-    MenuItem("Assistants", "/assistants/", group="Integrations", keywords="mcp server ai"),
-    MenuItem("Runners", "/runners/", group="Integrations", is_organisation_wide=True),
-    MenuItem("Webhooks", "/webhooks/", ADMINISTER, group="Integrations", keywords="events endpoints deliveries"),
+    MenuItem(
+        "Assistants",
+        "/assistants/",
+        group="Integrations",
+        feature=Feature.ASSISTANTS,
+        description="Let an AI assistant investigate incidents and propose rollbacks.",
+        keywords="mcp server ai llm agent claude chatgpt cursor copilot",
+    ),
+    MenuItem(
+        "Runners",
+        "/runners/",
+        group="Integrations",
+        is_organisation_wide=True,
+        feature=Feature.RUNNERS,
+        description="Run commands on your own servers, or reach a private network.",
+        keywords="agent firewall vpn vpc ssh script shell internal premises machine",
+    ),
+    MenuItem(
+        "Webhooks",
+        "/webhooks/",
+        ADMINISTER,
+        group="Integrations",
+        feature=Feature.WEBHOOKS,
+        description="Send events to your own tools or systems when something happens.",
+        keywords="events endpoints deliveries callback http url zapier",
+    ),
 )
 SETTINGS = Section("Settings", "settings", "e", SETTINGS_PAGES, group="Account", landing_url="/people/")
 SECTIONS = (
     Section("Overview", "layout-grid", "o", (MenuItem("Overview", "/"),), is_in_tab_bar=True),
     Section("Incidents", "flame", "i", INCIDENT_PAGES, is_in_tab_bar=True),
-    Section("Alerts", "bell", "a", (MenuItem("Alerts", "/alerts/"),)),
+    Section("Alerts", "bell", "a", ALERT_PAGES),
     Section("Rollbacks", "undo-2", "r", ROLLBACK_PAGES, is_in_tab_bar=True),
     Section("Services", "box", "s", SERVICE_PAGES, is_in_tab_bar=True),
     Section("On call", "phone", "c", ON_CALL_PAGES),
     Section("Playbooks", "book-open", "p", PLAYBOOK_PAGES, group="Prepare"),
-    Section("Message templates", "message-square", "m", TEMPLATE_PAGES, group="Prepare"),
     Section("Status page", "globe", "t", STATUS_PAGES, group="Prepare"),
     Section("Insights", "chart-column", "n", INSIGHT_PAGES, group="Prepare"),
+    Section("More features", "ellipsis", "f", (MenuItem("More features", "/features/"),), group="Account"),
     SETTINGS,
 )
 MENU_PAGES = {page.url: page for section in SECTIONS for page in section.pages}
-
-
-@dataclass(frozen=True)
-class NavLink:
-    """A link to a section, or to a page of the current section."""
-
-    title: str
-    url: str
-    current: bool
-    group: str
-    icon: str = ""
-    key: str = ""
-    is_in_tab_bar: bool = False
-
-
-@dataclass
-class Navigation:
-    """The links that a viewer sees on one page. Stakeholders have none."""
-
-    sections: list[NavLink] = field(default_factory=list)
-    tabs: list[NavLink] = field(default_factory=list)  # detail pages have breadcrumbs instead
-    settings_menu: list[NavLink] = field(default_factory=list)
-
-
-def build_navigation(viewer: Principal, path: str) -> Navigation:
-    """Return the navigation for the page at `path`."""
-    path = without_base_path(path)
-    current_page = find_page(path)
-    allowed_urls = {page.url for page in list_allowed_pages(viewer)}
-    navigation = Navigation()
-    for section in SECTIONS:
-        pages = [page for page in section.pages if page.url in allowed_urls]
-        if not pages:
-            continue
-        is_current = current_page in section.pages
-        url = with_base_path(section.landing_url or pages[0].url)
-        link = NavLink(section.title, url, is_current, section.group, section.icon, section.key, section.is_in_tab_bar)
-        navigation.sections.append(link)
-        if not is_current:
-            continue
-        page_links = [NavLink(page.title, with_base_path(page.url), page is current_page, page.group) for page in pages]
-        is_detail_page = path not in MENU_PAGES  # such a page has breadcrumbs instead of tabs
-        if section is SETTINGS:
-            navigation.settings_menu = page_links
-        elif len(pages) > 1 and not is_detail_page:
-            navigation.tabs = page_links
-    return navigation
+STAKEHOLDER_HOME = MenuItem("Status", "/", description="See what is affected and read the latest updates.")
+PERSONAL_PAGES = (
+    MenuItem(
+        "Profile",
+        "/profile/",
+        description="Manage your password, two-factor authentication and tokens.",
+        keywords="2fa mfa passkey",
+    ),
+    MenuItem(
+        "Notification settings",
+        "/profile/notifications/",
+        description="Choose how and when you are notified.",
+        keywords="push phone quiet hours",
+    ),
+)
 
 
 def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
@@ -182,6 +410,11 @@ def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
     if sees_whole_organisation:
         return pages
     return [page for page in pages if not page.is_organisation_wide]
+
+
+def list_personal_pages(viewer: Principal) -> list[MenuItem]:
+    """Return the viewer's pages outside the menu."""
+    return [*PERSONAL_PAGES] if can_see_internal(viewer) else [STAKEHOLDER_HOME, *PERSONAL_PAGES]
 
 
 def find_page(path: str) -> MenuItem | None:

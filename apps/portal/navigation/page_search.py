@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Actor, Principal, may
-from apps.core.base_path import with_base_path, without_base_path
+from apps.core.base_path import with_base_path
 from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
-from apps.incidents.permissions import can_see_internal, may_declare
+from apps.incidents.permissions import may_declare
 from apps.playbooks.permissions import may_edit
-from apps.portal.navigation.menu import MENU_PAGES, find_section, list_allowed_pages
-from apps.web.search.query import SearchQuery
+from apps.portal.navigation.menu import MenuItem, find_section, list_allowed_pages, list_personal_pages
+from apps.web.search.query import SearchQuery, split_terms
 from apps.web.search.registry import ResultKind, SearchResult, search_source
+
+SUFFIX_RE = re.compile(r"(?<=\w{3})(?:ments?|ing|e[ds]?|(?<!s)s)$")
+STOP_WORDS = frozenset(
+    split_terms(
+        "an and are as at be by can do does for from get has have how if in is it let me more my need of on or "
+        "our see set so that the their them to up us want we what when where which who with you your"
+    )
+)
 
 
 class Action(NamedTuple):
@@ -52,33 +61,34 @@ def search_actions(viewer: Principal, query: SearchQuery, limit: int) -> list[Se
 
 @search_source(ResultKind.PAGE, has_suggestions=True)
 def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[SearchResult]:
-    """Find the viewer's menu pages and personal pages. Matches in the title come first."""
-    title_matches = []
-    other_matches = []
-    for page in _list_pages(viewer):
-        path = without_base_path(page.url)
-        keywords = MENU_PAGES[path].keywords if path in MENU_PAGES else ""
-        if not query.matches_text(f"{page.title} {page.detail} {path} {keywords}"):
-            continue
-        if query.matches_text(page.title):
-            title_matches.append(page)
-        else:
-            other_matches.append(page)
-    matches = title_matches + other_matches
-    return matches[:limit]
+    """Find the viewer's pages, including unused ones, by name or keyword, or else by a description of the need."""
+    pages = [*list_allowed_pages(viewer), *list_personal_pages(viewer)]
+    matches = [
+        page
+        for page in pages
+        if query.matches_text(f"{page.heading} {find_section(page.url)} {page.url} {page.keywords}")
+    ]
+    matches.sort(key=lambda page: not query.matches_text(page.heading))
+    if not matches and not query.has_version and not query.split_reference():
+        matches = _rank_by_need(pages, query)
+    return [
+        SearchResult(page.heading, with_base_path(page.url), excerpt=page.description if query.terms else "")
+        for page in matches[:limit]
+    ]
 
 
-def _list_pages(viewer: Principal) -> list[SearchResult]:
-    """Return the menu pages that the viewer may open, followed by their personal pages."""
-    pages = []
-    for page in list_allowed_pages(viewer):
-        section = find_section(page.url)
-        detail = "" if section == page.heading else section
-        pages.append(SearchResult(page.heading, with_base_path(page.url), detail=detail))
-    if not can_see_internal(viewer):
-        pages.append(SearchResult("Status", with_base_path("/")))
-    pages.append(
-        SearchResult("Profile", with_base_path("/profile/"), detail="Password, two-factor authentication and tokens")
-    )
-    pages.append(SearchResult("Notification settings", with_base_path("/profile/notifications/"), detail="Profile"))
-    return pages
+def _rank_by_need(pages: list[MenuItem], query: SearchQuery) -> list[MenuItem]:
+    """Return the pages that share the most words with the query. Titles and keywords count double."""
+    stems = _extract_stems(query.text)
+    scores = {}
+    for page in pages:
+        keyword_matches = stems & _extract_stems(f"{page.heading} {page.keywords}")
+        all_matches = keyword_matches | (stems & _extract_stems(page.description))
+        if keyword_matches or len(all_matches) > 1 or (stems and all_matches == stems):
+            scores[page] = len(keyword_matches) + len(all_matches)
+    ranked = sorted(scores, key=lambda page: -scores[page])
+    return [page for page in ranked if scores[page] > scores[ranked[0]] / 2]
+
+
+def _extract_stems(text: str) -> set[str]:
+    return {SUFFIX_RE.sub("", term) for term in split_terms(text) if len(term) > 1 and term not in STOP_WORDS}

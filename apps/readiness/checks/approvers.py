@@ -31,6 +31,8 @@ from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
 from apps.web import rest_api
 from rollback_portal.text import join_names
 
+UNREVIEWED_CHANGES_CAUSE = "unreviewed_changes"
+
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
     """Check that the default rollback could be proposed and authorised. Yield its worst problem, or a ready result.
@@ -177,7 +179,7 @@ def _load_reviewed_requirement(authorisation: Authorisation, policy: PolicyDecis
 
 def _build_review_result(context: CheckContext, state: ReadinessState, message: str) -> CheckResult:
     fix = Fix("Request a review of the unreviewed changes.", reverse("rules:unreviewed_changes"))
-    return CheckResult(CheckName.APPROVERS, state, message, _get_cause(context, "unreviewed_changes"), fix)
+    return CheckResult(CheckName.APPROVERS, state, message, _get_cause(context, UNREVIEWED_CHANGES_CAUSE), fix)
 
 
 def _check_notifications(
