@@ -67,7 +67,7 @@ def approve(page: Page) -> None:
         checkbox.check()
     if (confirm_input := page.get_by_label(re.compile("^Type the service name"))).count():
         confirm_input.fill("portal")
-    page.get_by_role("button", name=re.compile("^Approve")).locator("visible=true").first.click()
+    page.locator("[data-approve]:visible").click()
     page.wait_for_load_state()
 
 
@@ -107,7 +107,7 @@ def capture_pages(demo: Demo, page: Page) -> None:
         page.goto(demo.url + path)
         take_screenshot(page, name)
     page.goto(f"{demo.url}/")
-    page.get_by_role("link", name="Not ready").first.click()
+    page.locator(".environments").get_by_role("link", name="Not ready").first.click()
     page.wait_for_url(re.compile("/services/"))
     take_screenshot(page, "readiness")
     page.goto(f"{demo.url}/")
@@ -116,11 +116,13 @@ def capture_pages(demo: Demo, page: Page) -> None:
 def capture_walkthrough(demo: Demo) -> None:
     """Complete one rollback, which stops once, and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
-    commander.locator(".environments tbody tr").first.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
+    portal_link = commander.locator('a[href="/services/portal/"]')
+    production_row = commander.locator(".environments tbody tr", has=portal_link, has_text="production")
+    production_row.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
     take_screenshot(commander, "now")
     capture_pages(demo, commander)
     arm_fault(commander)
-    commander.get_by_role("link", name=re.compile("^Roll back")).first.click()
+    production_row.locator("[data-roll-back]").click()
     commander.get_by_role("button", name=re.compile("^Request approval")).click()
     commander.wait_for_url(re.compile(r"/rollbacks/[0-9a-f-]{36}/"))
     rollback_url = commander.url
@@ -128,7 +130,7 @@ def capture_walkthrough(demo: Demo) -> None:
     founder.goto(rollback_url)
     founder.get_by_role("button", name="Review and approve").click()
     take_screenshot(founder, "approval-phone")
-    lead.locator(".incident-row").first.click()
+    lead.locator(".incident-row", has_text="Share links fail for agencies").click()
     lead.locator("[data-approve]").wait_for()
     take_screenshot(lead, "approval")
     approve(lead)
