@@ -76,7 +76,9 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
     open_slots = list_open_slots(approval_request)
     unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request)
     if any(unreviewed_roles.intersection(slot.roles or unreviewed_roles) for slot in open_slots):
-        return "You cannot approve until a second user has reviewed your role, under Settings → Unreviewed changes."
+        return (
+            "You cannot approve until a second user has reviewed your role, under More features → Unreviewed changes."
+        )
     names = get_role_names(approval_request.organisation_id)
     action = PERMISSION_LABELS[approval_request.required_permission]
 

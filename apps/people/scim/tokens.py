@@ -16,7 +16,7 @@ from apps.people.access import tokens as access_tokens
 from apps.timeline.audit_log import record_event
 from apps.web import rest_api
 
-INVALID_TOKEN_MESSAGE = "Missing or invalid SCIM token. Create one under Settings → Provisioning."  # noqa: S105
+INVALID_TOKEN_MESSAGE = "Missing or invalid SCIM token. Create one under More features → Provisioning."  # noqa: S105
 
 
 @transaction.atomic

@@ -306,7 +306,7 @@ def _check_waivers() -> Iterator[Finding]:
             yield Finding(
                 WARNING,
                 f"In {organisation.slug}, only one user saw these approval waivers, which are in force: "
-                f"{', '.join(names)}. Have them reviewed under Settings → Unreviewed changes, or retire them.",
+                f"{', '.join(names)}. Have them reviewed under More features → Unreviewed changes, or retire them.",
             )
 
 
@@ -318,7 +318,7 @@ def check_channels() -> Iterator[Finding]:
             yield Finding(
                 WARNING,
                 f"In {organisation.slug}, as of {format_timestamp(failure.failed_at)}: {failure.summary} "
-                f"{failure.remedy} See Settings → Notification rules → Failing channels.",
+                f"{failure.remedy} See More features → Notification rules → Failing channels.",
             )
 
 
