@@ -15,7 +15,7 @@ def get_recovery_deadline(incident: Incident) -> datetime:
 
 def rank_suspects(incident: Incident) -> list[Suspect]:
     """Return the suspected releases. One that a person named comes before those suspected only by timing."""
-    by_timing = list_suspects(incident.environment, incident.started_at)
+    by_timing = _exclude_fixes(incident, list_suspects(incident.environment, incident.started_at))
     named_release = incident.visible_suspect
     if named_release is None:
         return by_timing
@@ -26,6 +26,19 @@ def rank_suspects(incident: Incident) -> list[Suspect]:
         named_suspect = Suspect(named_release, get_go_live(named_release, incident.started_at), reason)
     other_suspects = [suspect for suspect in by_timing if suspect is not named_suspect]
     return [named_suspect, *other_suspects]
+
+
+def _exclude_fixes(incident: Incident, suspects: list[Suspect]) -> list[Suspect]:
+    """Drop the releases that first appeared after a run was approved in response, such as the run's own revert."""
+    if all(_get_first_release_time(suspect) <= incident.declared_at for suspect in suspects):
+        return suspects
+    runs = incident.environment.rollbacks.filter(approved_at__gte=incident.declared_at)
+    responded_at = runs.order_by("approved_at").values_list("approved_at", flat=True).first()
+    return [suspect for suspect in suspects if not responded_at or _get_first_release_time(suspect) <= responded_at]
+
+
+def _get_first_release_time(suspect: Suspect) -> datetime:
+    return min(suspect.deployment.served_at or suspect.go_live.at, suspect.go_live.at)
 
 
 def format_error_rate(percent: float | None) -> str:

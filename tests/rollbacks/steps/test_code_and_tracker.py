@@ -6,16 +6,20 @@ import json
 from typing import Any
 
 import pytest
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import EnvironmentConnection
+from apps.deployments.models import Deployment, EnvironmentConnection
+from apps.incidents.models import Incident
+from apps.incidents.page import rank_suspects
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
+from apps.rollbacks.planning import list_recent_changes
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
@@ -123,7 +127,7 @@ def test_release_is_reverted_deployed_and_tracked(github_scenario: Scenario, the
 def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     github_scenario: Scenario, theo: Person
 ) -> None:
-    bad = github_scenario.environment.live
+    bad = host_polling.poll_host_now(github_scenario.environment).live
     assert bad is not None
     rollback = github_scenario.run(approve_with_losses(github_scenario.propose(REVERT_PLAYBOOK), theo))
     assert get_effects(rollback).result == "Revert #47 (completed, not verified)", "nobody saw its deployment"
@@ -137,6 +141,14 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
     assert bad.rolled_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
+    # Advancing the simulator backdated the deployment to before the run.
+    Deployment.objects.filter(pk=live.pk).update(served_at=rollback.finished_at, went_live_at=rollback.finished_at)
+    incident = Incident.objects.get(pk=rollback.incident_id)
+    incident.started_at = incident.declared_at
+    assert live not in [suspect.deployment for suspect in rank_suspects(incident)]
+    assert list_recent_changes(incident).suspect.deployment == bad
+    incident.declared_at = timezone.now()
+    assert list_recent_changes(incident).suspect.deployment == live, "a revert can cause a later incident"
 
 
 @pytest.mark.parametrize(("host", "tracker"), [("gitlab", "jira"), ("github", "github")])
