@@ -6,12 +6,14 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import Any
+from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.core.ids import new_id
 from apps.deployments.services import require_active
 from apps.incidents.duplicates import get_survivor
+from apps.incidents.models import Incident
 from apps.playbooks.definition import (
     ActionStep,
     Definition,
@@ -32,7 +34,9 @@ from apps.rollbacks.planning.schema_changes import format_names
 MAX_STEP_NAME_LENGTH = 200
 
 
-def build_restoration_input(run: Rollback, *, by: Person, replaces: Rollback | None) -> ProposalInput:
+def build_restoration_input(
+    run: Rollback, *, by: Person, replaces: Rollback | None, incident_id: UUID | None
+) -> ProposalInput:
     """Return what the planner needs. `replaces` is a proposal whose plan is being updated. Polls the host."""
     require_active(run.environment)
     flags = list_restorable_flags(run)
@@ -46,7 +50,7 @@ def build_restoration_input(run: Rollback, *, by: Person, replaces: Rollback | N
     if not can_run_in(get_definition(revision), environment.kind):  # a drill's approvers never apply to production
         revision = run.revision
     return ProposalInput(
-        incident=replaces.incident if replaces else get_survivor(run.incident),
+        incident=replaces.incident if replaces else _select_incident(run, by, incident_id),
         environment=environment,
         target=environment.live or run.target,
         previous=environment.live,
@@ -57,6 +61,13 @@ def build_restoration_input(run: Rollback, *, by: Person, replaces: Rollback | N
         rollback_id=replaces.pk if replaces else new_id(),
         restores_flags_of=run.pk,
     )
+
+
+def _select_incident(run: Rollback, person: Person, incident_id: UUID | None) -> Incident:
+    """Return the requested incident if it is open and affects the run's environment, and otherwise the run's own."""
+    incidents = Incident.objects.visible_to(person).active().affecting(run.environment_id)
+    requested = incidents.filter(pk=incident_id).first() if incident_id else None
+    return requested or get_survivor(run.incident)
 
 
 def _build_definition(playbook: Definition, plan: PlanDocument, flags: Sequence[FlagChange]) -> Definition:

@@ -137,10 +137,12 @@ def _prepare_undo(proposal_input: ProposalInput, run: Rollback) -> PreparedPropo
     return PreparedProposal(proposal_input, replace(draft, findings=[note, *draft.findings]))
 
 
-def prepare_flag_restoration(run: Rollback, *, by: Person, replaces: Rollback | None = None) -> PreparedProposal:
+def prepare_flag_restoration(
+    run: Rollback, *, by: Person, replaces: Rollback | None = None, incident_id: UUID | None = None
+) -> PreparedProposal:
     """Plan to turn on the flags that `run` left off. Calls providers, so it must run outside a transaction."""
     permissions.may_propose(by, run).raise_if_denied()
-    proposal_input = build_restoration_input(run, by=by, replaces=replaces)
+    proposal_input = build_restoration_input(run, by=by, replaces=replaces, incident_id=incident_id)
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     return PreparedProposal(proposal_input, draft)
 
@@ -405,7 +407,9 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         )
     if rollback.restores_flags_of:
         original = Rollback.objects.get(pk=rollback.restores_flags_of)
-        return prepare_flag_restoration(original, by=by, replaces=None if approval_expired else rollback)
+        return prepare_flag_restoration(
+            original, by=by, replaces=None if approval_expired else rollback, incident_id=rollback.incident_id
+        )
     environment = poll_host_now(rollback.environment)  # refreshes which release is live
     plan = load_plan(rollback)
     return prepare(

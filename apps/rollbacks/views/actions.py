@@ -24,7 +24,7 @@ from apps.rollbacks import commands, proposals
 from apps.rollbacks.models import Plan, Rollback, RollbackGroup
 from apps.rollbacks.planning.difference import compare_plans
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
-from apps.rollbacks.views.forms import PlanVoteForm
+from apps.rollbacks.views.forms import FlagRestorationForm, PlanVoteForm
 from apps.rollbacks.views.panel import build_page_context, get_return_url
 from apps.rollbacks.views.run_page import with_page_relations
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
@@ -156,7 +156,9 @@ def create_undo(request: Request, pk: UUID) -> HttpResponse:
 def create_flag_restoration(request: Request, pk: UUID) -> HttpResponse:
     """Propose to turn on the flags that a run left off, and show the plan."""
     rollback = get_rollback_or_404(request, pk)
-    proposal = proposals.prepare_flag_restoration(rollback, by=request.person)
+    form = FlagRestorationForm(request.POST)
+    incident_id = form.cleaned_data["incident"] if form.is_valid() else None
+    proposal = proposals.prepare_flag_restoration(rollback, by=request.person, incident_id=incident_id)
     return redirect(proposals.propose_flag_restoration(rollback, proposal))
 
 

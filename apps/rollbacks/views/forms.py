@@ -26,7 +26,8 @@ class FilterForm(forms.Form):
 
     def __init__(self, data: QueryDict | None, *, person: Person) -> None:
         super().__init__(data)
-        self.fields["state"].choices = [("", "All statuses"), *RollbackState.choices]  # type: ignore[attr-defined]
+        labels = {**dict(RollbackState.choices), RollbackState.NEEDS_OPERATOR.value: "Action needed or manual step"}
+        self.fields["state"].choices = [("", "All statuses"), *labels.items()]  # type: ignore[attr-defined]
         self.person = person
         bind_pickers(self, service=get_picker("services", person))
         self.fields["q"].widget.attrs["type"] = "search"
@@ -77,3 +78,9 @@ class StrategyForm(ReasonForm):
 
     strategy = forms.CharField(required=False, strip=False)
     playbook = forms.CharField(required=False, strip=False)
+
+
+class FlagRestorationForm(forms.Form):
+    """Names the incident on whose page Turn back on was selected."""
+
+    incident = forms.UUIDField(required=False)

@@ -10,6 +10,8 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import add_run_changes, get_effects
 from apps.rollbacks.outcomes.flags import list_restorable_flags
 from apps.rollbacks.planning import list_recent_changes
+from tests.deployments.factories import EnvironmentFactory
+from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.claims import read_text
 from tests.rollbacks.conftest import ONLY_HOSTING
@@ -67,6 +69,20 @@ def test_later_incident_and_its_plan_know_that_the_flags_are_off(scenario):
         assert row in page
         assert "new-share-links Already off" in page
         assert "Every flag in this plan is already off" in page
+
+
+def test_restoration_belongs_to_the_open_incident_it_was_requested_from(scenario):
+    run = run_playbook(scenario)
+    incident = declare_next_incident(scenario)
+    unrelated = IncidentFactory(environment=EnvironmentFactory(service=run.service, name="us"))
+    proposal = proposals.prepare_flag_restoration(run, by=scenario.rae, incident_id=unrelated.pk)
+    assert proposal.proposal_input.incident == run.incident
+
+    browser = sign_in(scenario.rae)
+    assert f'name="incident" value="{incident.pk}"' in browser.get(f"{incident.get_absolute_url()}?details=all").text
+    browser.post(f"/rollbacks/{run.pk}/flag-restorations/", {"incident": incident.pk})
+    restoration = scenario.run(scenario.approve(Rollback.objects.get(restores_flags_of=run.pk)))
+    assert (restoration.state, restoration.incident) == ("succeeded", incident)
 
 
 def test_only_flags_that_were_on_are_restored(scenario):
