@@ -65,7 +65,7 @@ STEP_FAILED = register_event_kind("rollback.step_failed", "Step {position} faile
 STEP_CONTINUED = register_event_kind(
     "rollback.step_passed_over", "Step {position} failed, continuing as planned: {name}. {message}"
 )
-NEEDS_OPERATOR = register_event_kind("rollback.person_needed", "Action needed: {title}. {reason}")
+NEEDS_OPERATOR = register_event_kind("rollback.person_needed", "Waiting for a responder: {title}. {reason}")
 OPERATORS_NOTIFIED = register_event_kind(
     "rollback.people_called", "Notified {people} via {ways}: {title} needs a decision.", verbose=True
 )
@@ -160,7 +160,9 @@ GROUP_REPLANNED = register_event_kind(
 )
 GROUP_APPROVED = register_event_kind("rollback_group.approved", "Approved: {title}")
 GROUP_STAGE_STARTED = register_event_kind("rollback_group.stage_started", "Stage {stage} of {stages} started: {title}")
-GROUP_NEEDS_OPERATOR = register_event_kind("rollback_group.operator_needed", "Action needed: {title}. {reason}")
+GROUP_NEEDS_OPERATOR = register_event_kind(
+    "rollback_group.operator_needed", "Waiting for a responder: {title}. {reason}"
+)
 GROUP_CONTINUED = register_event_kind(
     "rollback_group.continued", "{actor} continued although stage {stage} did not succeed: {title}. {reason}"
 )
