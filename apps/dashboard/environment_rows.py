@@ -13,7 +13,8 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility, filter_by_visibility, get_scope
 from apps.core.database_functions import database_function
-from apps.deployments.models import Environment
+from apps.dashboard.environment_statuses import Status, get_health_status, get_rollback_status
+from apps.deployments.models import Environment, VerificationState
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
@@ -35,6 +36,21 @@ class EnvironmentRow:
     health: Health | None
     readiness: Readiness
     rollback: Rollback | None  # proposed or in progress
+
+    @property
+    def health_status(self) -> Status:
+        return get_health_status(self.environment, self.health, self.summary.live_fault)
+
+    @property
+    def rollback_status(self) -> Status:
+        return get_rollback_status(self.summary, self.readiness, has_internal_access=self.health is not None)
+
+    @property
+    def failed_verification_url(self) -> str:
+        live = self.summary.live
+        if live and live.verification_state == VerificationState.FAILED and self.summary.live_fault:
+            return reverse("detection:failed_verification", args=[live.pk])
+        return ""
 
     @property
     def verification_ends_at(self) -> datetime | None:

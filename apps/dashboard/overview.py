@@ -39,7 +39,7 @@ from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unf
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, non_production_filter
 from apps.health.periods import PERIOD_FIELDS
 from apps.health.samples import Point, get_recent_error_rates
-from apps.health.status import Health, get_health_by_environment
+from apps.health.status import Health, WarningKind, get_health_by_environment
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.paging.models import Page
 from apps.readiness.results import ReadinessState
@@ -211,7 +211,8 @@ class Overview:
         return environment.is_production and self._get_rank(environment) <= NOT_READY
 
     def _get_rank(self, environment: Environment) -> int:
-        if self.health[environment.pk].failures:
+        health = self.health[environment.pk]
+        if health.failures or health.has_warning(WarningKind.ALERT_FIRING):
             return UNHEALTHY
         if environment.pk in self.affected_ids:
             return IN_INCIDENT

@@ -106,15 +106,6 @@ class Health:
         return any(warning.kind is kind for warning in self.warnings)
 
     @property
-    def display_state(self) -> str:
-        """`state`, or the reason that it is "unmeasured": the kind of the first warning, or "paused"."""
-        if self.state != "unmeasured":
-            return self.state
-        if self.warnings:
-            return self.warnings[0].kind.value
-        return "paused" if self.is_paused else self.state
-
-    @property
     def state(self) -> str:
         """The state: "broken" if any threshold is breached, "unmeasured" with a warning or without fresh data."""
         if self.breaches:

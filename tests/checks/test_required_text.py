@@ -21,6 +21,7 @@ from apps.releases.verification.decision import Evidence, decide
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.checks.support.probing import probe_environment
+from tests.health.states import get_state_or_warning
 
 PAGE = b"<h1>Your cart</h1>"
 
@@ -116,7 +117,7 @@ def test_unclear_stream_is_not_healthy_and_hides_no_failure(shop, site):
     environment = require(shop, "")
     site.body = PAGE + b'<script>self.__next_f=[]</script><script>$RX("B:0","123")</script>'
     probe_environment(environment)
-    assert (verify(environment), get_health(environment).display_state) == ("inconclusive", "page_unclear")
+    assert (verify(environment), get_state_or_warning(environment)) == ("inconclusive", "page_unclear")
     site.responses = {"/cart": (500, {})}
     assert probe_environment(environment).detail == "/cart returned 500"
 
@@ -126,7 +127,7 @@ def test_cached_page_without_its_text_is_not_healthy(confirmed, site):
     for body, state in ((b"<h1>Sorry</h1>", "page_unclear"), (PAGE, "in_order")):
         site.body = body
         probe_environment(confirmed)
-        assert get_health(confirmed).display_state == state
+        assert get_state_or_warning(confirmed) == state
 
 
 @pytest.mark.parametrize(

@@ -182,18 +182,16 @@ def test_merge_keeps_the_evidence_of_the_row_that_was_live_last(environment):
 def test_pass_shows_its_coverage_until_the_release_is_found_to_be_bad(environment, engineer):
     live = set_verified(DeploymentFactory(environment=environment))
     browser = sign_in(engineer)
-    paths = ["/", "/services/", reverse("releases:service", args=[environment.service.slug])]
+    path = reverse("releases:service", args=[environment.service.slug])
     response = make_api_client(engineer).get(f"/api/v1/deployments/{live.pk}").json()
     assert response["verification"]["coverage"] == "home page only"
     assert "home page only" in response["target_status"]["reason"]
-    for path in paths:
-        assert "Verified: home page only" in browser.get(path).text, path
+    assert "Verified: home page only" in browser.get(path).text
 
     mark_unfit(live, by=engineer, reason="Loses orders")
-    for path in paths:
-        page = browser.get(path).text
-        assert "Passed earlier" in page, path
-        assert ">Verified" not in page, path
+    page = browser.get(path).text
+    assert "Passed earlier" in page
+    assert ">Verified" not in page
 
 
 @pytest.mark.parametrize("fails_again", [False, True])

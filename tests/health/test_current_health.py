@@ -21,6 +21,7 @@ from apps.status_pages.models import Component
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.health.states import get_state_or_warning
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, report_worker, seconds_ago
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
@@ -43,7 +44,7 @@ def incident(environment):
 def get_states(environment):
     """Return what the team sees, and what the status page shows."""
     (status,) = list_component_statuses([Component(environment=environment)], [], [], timezone.now())
-    return get_health(environment).display_state, status.state
+    return get_state_or_warning(environment), status.state
 
 
 def observe_recovery(incident):
@@ -98,9 +99,9 @@ def test_firing_alert_is_not_healthy(environment, incident):
     record_rounds(environment, "...")
     scope = {"organisation": environment.organisation}
     Alert.objects.create(**scope, connection=ConnectionFactory(**scope), environment=environment, incident=incident)
-    assert get_health(environment).display_state == "alert_firing"
+    assert get_state_or_warning(environment) == "alert_firing"
     Alert.objects.update(ended_at=timezone.now())
-    assert get_health(environment).display_state == "in_order"
+    assert get_state_or_warning(environment) == "in_order"
 
 
 @pytest.mark.parametrize(
@@ -143,7 +144,7 @@ def test_replacement_of_a_slow_release_recovers_only_if_it_is_fast(environment, 
     assert "1,500 ms latency on /login (normally 50 ms)" in get_health(environment).text
     assert observe_recovery(incident) is None
     deploy(environment, "v2", ago=70)
-    assert (get_health(environment).display_state, observe_recovery(incident)) == ("unconfirmed", None)
+    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("unconfirmed", None)
     record_rounds(environment, "....", latency_ms=latency_ms)
     assert (get_health(environment).state, bool(observe_recovery(incident))) == (state, state == "in_order")
     Deployment.objects.filter(version="v2").update(verification_state="verified")
@@ -183,12 +184,12 @@ def test_crash_loop_recovers_only_once_the_process_stays_up(environment, inciden
     report_worker(environment, is_crashing=True)
     assert observe_recovery(incident) is None
     report_worker(environment, is_crashing=True, ago=400)
-    assert (get_health(environment).display_state, observe_recovery(incident)) == ("unconfirmed", None)
+    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("unconfirmed", None)
     report_worker(environment, is_crashing=False, ago=300)
     assert observe_recovery(incident) is None
     report_worker(environment, is_crashing=False, restarts=4, ago=130)
     report_worker(environment, is_crashing=False, restarts=4, ago=60)
-    assert (get_health(environment).display_state, observe_recovery(incident)) == ("unstable", None)
+    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("unstable", None)
     report_worker(environment, is_crashing=False, restarts=4)
     assert observe_recovery(incident)
 

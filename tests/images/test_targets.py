@@ -63,7 +63,7 @@ def test_deleting_the_previous_image_on_release_is_reported_before_the_incident(
     assert readiness["state"] == check["state"] == "not_ready"
     assert f"{repository}:1.0.0" in check["message"]
     assert shop.get_deployment("1.0.0")["usable"] is False
-    assert "Unavailable" in shop.get_page("/services/")
+    assert "To 1.0.0 (unavailable" in shop.get_page("/services/")
 
     incident_id = shop.declare_incident()
     assert shop.propose(incident_id).json()["code"] == "no_known_good_target"
@@ -93,8 +93,8 @@ def test_older_release_becomes_the_default_everywhere(shop, release, registry, r
     assert shop.check_readiness()["state"] == "at_risk"
     assert resolve_target(shop.environment, None, query_host=False, allow_unverified=False).version == "1.0.0"
     services_page = shop.get_page("/services/")
-    assert ">1.0.0<" in services_page
-    assert ">1.1.0<" not in services_page
+    assert "To 1.0.0" in services_page
+    assert "To 1.1.0" not in services_page
     assert shop.propose().json()["target"]["version"] == "1.0.0"
 
 
@@ -120,7 +120,7 @@ def test_failed_lookup_does_not_make_a_deleted_image_the_default(
         assert shop.get_deployment("1.1.0")["usable"] is (False if is_finding_recent else None)
         (target_check,) = [check for check in shop.check_readiness()["checks"] if check["name"] == "target"]
         assert "1.0.0" in target_check["message"]
-        assert ">1.1.0<" not in shop.get_page("/services/")
+        assert "To 1.1.0" not in shop.get_page("/services/")
 
     registry.push(repository, "1.1.0", build="1.1.0")
     shop.run_next_checks()
@@ -247,7 +247,7 @@ def test_nothing_is_called_available_without_access(shop, release, basic_registr
         f"/rollbacks/new/?incident={incident_id}",
     ]
     for path in paths:
-        assert "Image not confirmed" in shop.get_page(path), path
+        assert "image not confirmed" in shop.get_page(path).lower(), path
     paths.append(f"/rollbacks/{shop.propose(incident_id).json()['id']}/")
     for path in paths:
         assert not re.search(r"\bAvailable\b|> available<", shop.get_page(path)), path

@@ -122,7 +122,7 @@ def test_user_limited_to_one_environment_learns_nothing_about_the_other(regions:
     assert get_states(guest) == {"us": ["live", "previously_deployed"]}
     for path in ("/", "/services/portal/", "/services/portal/now/", "/services/portal/matrix/"):
         html = browser.get(path).content.decode()
-        assert "data-still-running" in html
+        assert "Rolled-back release is still live" in html
         assert eu.name not in html
     origin = api_client.get("/api/v1/services/portal").json()["environments"][0]["rolled_back_elsewhere"]
     assert (origin["environment"], origin["rolled_back_by"]) == (None, None)

@@ -8,12 +8,14 @@ from django import template
 
 from apps.accounts.permissions import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
+from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.inbox import build_inbox
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 
 register = template.Library()
 register.simple_tag(build_inbox)
+register.simple_tag(get_health_status)
 
 
 @register.simple_tag
@@ -25,13 +27,6 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
     health = get_health_by_environment(environments)
     rollbacks = list_unfinished_rollbacks(environments[0].organisation_id, internal_visibility)
     return build_rows([environment.pk for environment in environments], health, rollbacks, internal_visibility)
-
-
-@register.filter
-def first_sentence(text: str) -> str:
-    """Return the first sentence, for a table cell."""
-    sentence, separator, _ = text.partition(". ")
-    return sentence + separator.rstrip()
 
 
 @register.filter

@@ -197,4 +197,6 @@ def test_overview_explains_a_bad_release_during_another_attempt(team):
     release = run_hosted(team, "v1", 90)
     verify_again(release, by=team.admin)
 
-    assert "data-failed-attempt" in sign_in(team.admin).get("/", follow=True).text
+    browser = sign_in(team.admin)
+    assert "failed verification" in browser.get("/", follow=True).text
+    assert "data-failed-attempt" in browser.get(f"/services/{release.service.slug}/").text

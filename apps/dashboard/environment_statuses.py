@@ -1,0 +1,156 @@
+"""The two statuses that summarise an environment, Health and Rollback. Both use only data that is already loaded."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import StrEnum
+
+from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.health.status import Health, WarningKind, format_percent
+from apps.readiness.current import Readiness, UnknownReason
+from apps.readiness.results import ReadinessState
+from apps.releases.overview import ProductionSummary
+from apps.releases.targets import TargetStatus
+
+
+class HealthState(StrEnum):
+    """In order of precedence."""
+
+    UNHEALTHY = "unhealthy"
+    DEPLOYING = "deploying"
+    UNKNOWN = "unknown"
+    HEALTHY = "healthy"
+
+
+@dataclass(frozen=True)
+class Status:
+    """A state with its main reason. `detail` is the full explanation, for a tooltip."""
+
+    state: HealthState | ReadinessState
+    reason: str
+    detail: str = ""
+
+    @property
+    def kind(self) -> str:
+        return "health" if isinstance(self.state, HealthState) else "readiness"
+
+
+# Other warnings are inconclusive, so they make health unknown.
+STATE_BY_WARNING = {
+    WarningKind.ALERT_FIRING: HealthState.UNHEALTHY,
+    WarningKind.VERIFICATION_FAILED: HealthState.UNHEALTHY,
+    WarningKind.DEPLOYING: HealthState.DEPLOYING,
+}
+# Evidence against a release may be old or from another environment. It rules out Healthy, but proves no fault here.
+HEALTH_BY_RELEASE_STATUS = {
+    TargetStatus.KNOWN_BAD: Status(HealthState.UNHEALTHY, "Release is known bad"),
+    TargetStatus.ROLLED_BACK: Status(HealthState.UNKNOWN, "Rolled-back release is still live"),
+    TargetStatus.INCIDENT_CAUSE: Status(HealthState.UNKNOWN, "Release caused an incident"),
+    TargetStatus.VERIFICATION_FAILED: Status(HealthState.UNKNOWN, "Release failed verification"),
+    TargetStatus.POSSIBLY_FAULTY: Status(HealthState.UNKNOWN, "Release is possibly faulty"),
+}
+UNKNOWN_READINESS_REASONS = {
+    UnknownReason.NOT_CHECKED: "Not checked yet",
+    UnknownReason.ARCHIVED: "Archived",
+    UnknownReason.CHECK_FAILED: "The last check failed",
+}
+AVAILABILITY_NOTES = {"unusable": "unavailable", "image_unconfirmed": "image not confirmed"}
+
+
+def get_health_status(
+    environment: Environment, health: Health | None, live_fault: TargetStatus | None = None
+) -> Status:
+    """Return whether the environment works. `health` is None for a viewer without internal access.
+
+    Without `live_fault`, the only evidence against the release is what its live deployment stores.
+    """
+    findings = list(_iter_health_findings(environment, health)) if health else []
+    if environment.stuck_reason:
+        findings.insert(0, Status(HealthState.DEPLOYING, "Rollout is stuck"))
+    elif environment.is_waiting_to_start:
+        findings.append(Status(HealthState.DEPLOYING, "Release has not started"))
+    if environment.live_problem:
+        findings.append(Status(HealthState.UNKNOWN, "The host reported a problem"))
+    if fault := live_fault or _get_stored_fault(environment.live):
+        findings.append(HEALTH_BY_RELEASE_STATUS[fault])
+    if not findings:
+        return _describe_measurements(environment, health)
+    findings.sort(key=lambda finding: list(HealthState).index(HealthState(finding.state)))
+    return replace(findings[0], detail=". ".join(finding.detail or finding.reason for finding in findings))
+
+
+def _iter_health_findings(environment: Environment, health: Health) -> Iterator[Status]:
+    for breach in health.breaches:
+        is_error_rate = breach.is_synthetic and breach.value > breach.threshold
+        reason = f"{format_percent(breach.value)} errors" if is_error_rate else breach.text
+        yield Status(HealthState.UNHEALTHY, reason, breach.text)
+    if health.failures and not health.breaches:
+        yield Status(HealthState.DEPLOYING, "Checks are failing")
+    is_host_fault = environment.live_problem and not health.has_warning(WarningKind.DEPLOYING)
+    for warning in health.warnings:
+        if warning.kind is WarningKind.UNSTABLE and is_host_fault:
+            yield Status(HealthState.UNHEALTHY, warning.text)
+        else:
+            yield Status(STATE_BY_WARNING.get(warning.kind, HealthState.UNKNOWN), warning.text)
+
+
+def _get_stored_fault(live: Deployment | None) -> TargetStatus | None:
+    if live is None or live.good:
+        return None
+    if live.rolled_back_by:
+        return TargetStatus.ROLLED_BACK
+    if live.good is False:
+        return TargetStatus.KNOWN_BAD
+    if live.verification_state == VerificationState.FAILED:
+        return TargetStatus.VERIFICATION_FAILED
+    if live.verification_state == VerificationState.INCONCLUSIVE and live.adverse_evidence_at:
+        return TargetStatus.POSSIBLY_FAULTY
+    return None
+
+
+def _describe_measurements(environment: Environment, health: Health | None) -> Status:
+    """Return the status of an environment with no known problem."""
+    if health is None:
+        return Status(HealthState.UNKNOWN, "Requires internal access")
+    if health.lacks_data:
+        return Status(HealthState.UNKNOWN, "No recent data")
+    if not health.fresh:
+        return Status(HealthState.UNKNOWN, "Checks paused")
+    percent = health.synthetic_error_percent
+    reason = "Within thresholds" if percent is None else f"{format_percent(percent)} errors"
+    if environment.live and environment.live.verification_state == VerificationState.PENDING:
+        reason += ", still verifying"
+    return Status(HealthState.HEALTHY, reason, health.text)
+
+
+def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has_internal_access: bool) -> Status:
+    """Return whether the environment can roll back. The reason is its worst problem, or else its target."""
+    target = _describe_target(summary)
+    detail = f"{target}. {summary.staleness}".rstrip()
+    if readiness.unknown_reason:
+        reason = UNKNOWN_READINESS_REASONS.get(readiness.unknown_reason, "Out of date")
+        return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
+    if readiness.problems:
+        problem = readiness.problems[0]
+        reason = problem.message.partition(". ")[0].removesuffix(".") if has_internal_access else problem.name.label
+        return Status(readiness.state, reason, f"{problem.message} {detail}")
+    if summary.state == "unusable":  # found since the last readiness check
+        return Status(ReadinessState.UNKNOWN, target, detail)
+    return Status(readiness.state, target, detail)
+
+
+def _describe_target(summary: ProductionSummary) -> str:
+    target, live, eligibility = summary.rollback_target, summary.live, summary.eligibility
+    if target is None or eligibility is None:
+        return "No target"
+    notes = []
+    if summary.state in AVAILABILITY_NOTES:
+        notes.append(AVAILABILITY_NOTES[summary.state])
+    if live and live.is_configuration_change and target.release_id == live.release_id:
+        notes.append("earlier configuration")
+    if not eligibility.is_known_good:
+        notes.append(eligibility.label.lower())
+    if summary.staleness:
+        notes.append("old")
+    return f"To {target.version} ({', '.join(notes)})" if notes else f"To {target.version}"

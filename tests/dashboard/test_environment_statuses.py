@@ -1,0 +1,80 @@
+"""Which of its four values each of an environment's statuses has, and why."""
+
+from dataclasses import replace
+
+import pytest
+from django.utils import timezone
+
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.dashboard.environment_statuses import get_health_status
+from apps.dashboard.overview import Overview
+from apps.deployments.models import Deployment, Environment
+from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, WarningKind
+from apps.releases.targets.eligibility import FAULTY_STATUSES
+from tests.readiness.reporting.conftest import build_failure
+
+PASSING = Measurement(0, 1, "0% error rate", timezone.now(), metric=ERROR_RATE, summary="Within the threshold")
+FAILING = replace(PASSING, value=34.7)
+STARTING = HealthWarning(WarningKind.DEPLOYING, "Starting")
+ALERT = HealthWarning(WarningKind.ALERT_FIRING, "Alert")
+RESTART = HealthWarning(WarningKind.UNSTABLE, "Restarted")
+
+
+@pytest.mark.parametrize(
+    ("health", "state", "reason"),
+    [
+        (Health((PASSING,)), "healthy", "0% errors"),
+        (Health((FAILING,)), "unhealthy", "34.7% errors"),
+        (Health((replace(PASSING, has_failing_path=True, text="/a is failing"),)), "unhealthy", "/a is failing"),
+        (Health((FAILING,), warnings=(STARTING,)), "deploying", "Checks are failing"),
+        (Health((PASSING,), warnings=(STARTING, ALERT)), "unhealthy", "Alert"),
+        (Health((PASSING,), warnings=(RESTART,)), "unknown", "Restarted"),
+        (Health((replace(PASSING, stale=True),)), "unknown", "No recent data"),
+        (Health(is_paused=True), "unknown", "Checks paused"),
+        (None, "unknown", "Requires internal access"),
+    ],
+)
+def test_health_has_its_main_reason(health, state, reason):
+    status = get_health_status(Environment(), health)
+    assert (status.state, status.reason) == (state, reason)
+
+
+@pytest.mark.parametrize("kind", WarningKind)
+def test_warning_rules_out_healthy(kind):
+    health = Health((PASSING,), warnings=(HealthWarning(kind, "Reason"),))
+    assert get_health_status(Environment(), health).state != "healthy"
+
+
+@pytest.mark.parametrize("fault", FAULTY_STATUSES)
+def test_only_a_known_bad_release_is_unhealthy_while_checks_pass(fault):
+    status = get_health_status(Environment(), Health((PASSING,)), fault)
+    assert status.state == ("unhealthy" if fault == "known_bad" else "unknown")
+
+
+@pytest.mark.parametrize(
+    ("fields", "state"),
+    [
+        ({"stuck_reason": "The image is missing."}, "deploying"),
+        ({"host_report": {"live_problem": "A container stopped."}}, "unknown"),
+        ({"live": Deployment(good=False)}, "unhealthy"),
+        ({"live": Deployment(verification_state="inconclusive", adverse_evidence_at=timezone.now())}, "unknown"),
+        ({"live": Deployment(verification_state="inconclusive")}, "healthy"),
+        ({"live": Deployment(verification_state="failed", good=True)}, "healthy"),
+    ],
+)
+def test_stored_evidence_counts_while_checks_pass(fields, state):
+    assert get_health_status(Environment(**fields), Health((PASSING,))).state == state
+
+
+def test_rollback_reason_is_the_worst_problem_or_the_target(regions, store_check):
+    eu, us, _ = regions
+    store_check(eu)
+    store_check(us, build_failure(message="The token was rejected. It has expired."))
+
+    rows = Overview(eu.organisation_id, FULL_VISIBILITY).environment_rows
+
+    assert {row.environment.name: (row.rollback_status.state, row.rollback_status.reason) for row in rows} == {
+        "eu": ("ready", "To v3.7.1"),
+        "us": ("not_ready", "The token was rejected"),
+        "ap": ("unknown", "Not checked yet. To v3.7.1"),
+    }

@@ -1,0 +1,9 @@
+"""Names the state of an environment's measurements."""
+
+from apps.health.status import get_health
+
+
+def get_state_or_warning(environment):
+    """Return the kind of the first warning if no threshold is breached, and otherwise the state."""
+    health = get_health(environment)
+    return health.warnings[0].kind if health.warnings and not health.breaches else health.state
