@@ -316,7 +316,7 @@ def _iter_readiness_problems(overview: Overview, person: Person) -> Iterator[Tas
     is_administrator = ADMINISTER in get_permissions(person)
     for row in _list_production_rows(overview):
         may_fix = is_administrator or _has_permission(person, PROPOSE, row.environment)
-        if may_fix and row.readiness.state == ReadinessState.NOT_READY:
+        if may_fix and row.readiness.state == ReadinessState.NOT_READY and not row.readiness.is_expected:
             url = get_readiness_url(row.environment)
             yield Task("urgent", "Not ready to roll back", str(row.environment), url, "View fix")
 

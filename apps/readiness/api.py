@@ -127,7 +127,7 @@ def _build_response(request: Request, environment: Environment) -> ReadinessResp
 def _build_check(check: CheckResult) -> ReadinessCheck:
     fix = None
     if check.fix:
-        fix = ReadinessFix(instruction=check.fix.instruction, url=urljoin(settings.BASE_URL, check.fix.url))
+        fix = ReadinessFix(instruction=check.fix.full_instruction, url=urljoin(settings.BASE_URL, check.fix.url))
     notes = [ReadinessNote(code=note.code, message=note.message) for note in check.notes]
     return ReadinessCheck(
         name=check.name, state=check.state, message=check.message, fix=fix, code=check.code, notes=notes

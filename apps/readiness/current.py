@@ -51,7 +51,13 @@ class Readiness:
             return []
         problems = [check for check in self.checks if check.state != ReadinessState.READY]
         states_worst_first = ReadinessState.values
-        return sorted(problems, key=lambda check: states_worst_first.index(check.state))
+        return sorted(problems, key=lambda check: (states_worst_first.index(check.state), check.is_expected))
+
+    @property
+    def is_expected(self) -> bool:
+        """Whether it is not ready only because a rollback has restored the last target."""
+        blockers = [check for check in self.problems if check.state == ReadinessState.NOT_READY]
+        return bool(blockers) and all(check.is_expected for check in blockers)
 
 
 def get_readiness(environment: Environment, internal_visibility: Visibility) -> Readiness:
@@ -130,5 +136,8 @@ def _redact(checks: Sequence[CheckResult]) -> tuple[CheckResult, ...]:
     for check in checks:
         results_by_name.setdefault(check.name, []).append(check)
     return tuple(
-        CheckResult(name, get_worst_state(results), REDACTED_MESSAGE) for name, results in results_by_name.items()
+        CheckResult(
+            name, get_worst_state(results), REDACTED_MESSAGE, is_expected=any(result.is_expected for result in results)
+        )
+        for name, results in results_by_name.items()
     )

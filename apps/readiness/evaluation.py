@@ -25,7 +25,8 @@ from apps.readiness.checks import (
     target,
 )
 from apps.readiness.context import CheckContext, build_context
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, get_worst_state
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
 
 Check = Callable[[CheckContext], Iterable[CheckResult]]
 
@@ -87,6 +88,7 @@ def _build_error_result(name: CheckName, environment: Environment) -> CheckResul
     fix = Fix(
         "Check again. If it keeps failing, ask the portal's operator to look at the log.",
         reverse("releases:service", args=[environment.service.slug]),
+        FixAction.CHECK_AGAIN,
     )
     message = "The check failed with an internal error."
     return CheckResult(name, ReadinessState.UNKNOWN, message, INTERNAL_ERROR_CAUSE, fix)

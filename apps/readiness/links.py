@@ -2,7 +2,7 @@
 
 from django.urls import reverse
 
-from apps.deployments.models import Environment
+from apps.deployments.models import Deployment, Environment
 from apps.playbooks.models import Revision
 
 
@@ -15,3 +15,9 @@ def get_dry_run_url(environment: Environment, revision: Revision) -> str:
     """Return the path of a dry run of the revision in the environment."""
     query = {"environment": str(environment.pk), "revision": revision.number}
     return reverse("rollbacks:dry_run", args=[revision.playbook.slug], query=query)
+
+
+def get_verdict_url(deployment: Deployment) -> str:
+    """Return the path of the reason field with which a deployment is marked as known good or known bad."""
+    query = {"deployment": str(deployment.pk)}
+    return reverse("releases:service", args=[deployment.service.slug], query=query, fragment=f"why-{deployment.pk}")

@@ -1,13 +1,12 @@
-"""Who may check an environment's readiness on request, and who may override it at the deploy gate."""
+"""Who may check an environment's readiness on request, fix its problems, or override it at the deploy gate."""
 
 from __future__ import annotations
 
-from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, REGISTER_DEPLOYMENTS
+from apps.accounts.permission_codes import ADMINISTER, PROPOSE
 from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments.models import Environment
-
-CHECK_PERMISSIONS = (PROPOSE, APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER)
+from apps.readiness.fixes import CHECK_PERMISSIONS, ORGANISATION_WIDE_ACTIONS, PERMISSIONS_BY_ACTION, Fix
 
 
 def may_check(person: Actor, environment: Environment) -> PermissionResult:
@@ -15,6 +14,13 @@ def may_check(person: Actor, environment: Environment) -> PermissionResult:
     if any(may(person, permission, environment) for permission in CHECK_PERMISSIONS):
         return ALLOWED
     return deny("Checking readiness requires permission to propose or approve a rollback, or to register deployments.")
+
+
+def may_apply_fix(person: Actor, fix: Fix, environment: Environment) -> PermissionResult:
+    """Decide whether to show a fix's button. A denial names someone to ask. The button's view enforces its own rule."""
+    scope = None if fix.action in ORGANISATION_WIDE_ACTIONS else environment
+    results = [may(person, permission, scope) for permission in PERMISSIONS_BY_ACTION.get(fix.action, (ADMINISTER,))]
+    return ALLOWED if any(results) else results[0]
 
 
 def may_override_gate(person: Actor, environment: Environment) -> PermissionResult:

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 
 from django.db import models
 
+from apps.readiness.fixes import Fix
+
 
 class ReadinessState(models.TextChoices):
     """The state of a check or an environment, worst first. `NOT_READY`: the rollback is known to fail."""
@@ -64,20 +66,13 @@ class Note:
 
 
 @dataclass(frozen=True)
-class Fix:
-    """How to fix a failing check: an imperative sentence, and the path of the page on which to do it."""
-
-    instruction: str
-    url: str
-
-
-@dataclass(frozen=True)
 class CheckResult:
     """One finding of a check. Unless it is ready, it has a `cause` and a `fix`.
 
     `cause` identifies the problem across evaluations and environments, such as `credentials:<connection ID>`, so that
     it is notified once. `message` may be shown to everyone who can see the environment's internal details.
     `fingerprint` identifies the request that failed, so that an inconclusive repeat of it keeps this result.
+    `is_expected` marks the normal consequence of a rollback. It keeps its state, but is not urgent and notifies no one.
     """
 
     name: CheckName
@@ -87,6 +82,7 @@ class CheckResult:
     fix: Fix | None = None
     fingerprint: str = ""
     notes: tuple[Note, ...] = ()
+    is_expected: bool = False
 
     @property
     def code(self) -> str:

@@ -8,7 +8,8 @@ from datetime import datetime
 from typing import NotRequired, TypedDict
 
 from apps.deployments.models import Environment
-from apps.readiness.results import CheckName, CheckResult, Fix, Note, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, Note, ReadinessState
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,10 @@ class StoredResult:
 class FixJson(TypedDict):
     instruction: str
     url: str
+    action: NotRequired[str]
+    version: NotRequired[str]
+    reference: NotRequired[str]
+    command: NotRequired[str]
 
 
 class NoteJson(TypedDict):
@@ -40,6 +45,7 @@ class ResultJson(TypedDict):
     since: str
     fingerprint: NotRequired[str]
     notes: NotRequired[list[NoteJson]]
+    is_expected: NotRequired[bool]
 
 
 def merge_results(
@@ -65,24 +71,57 @@ def _get_key(result: CheckResult) -> str:
 
 def _serialize(stored: StoredResult) -> ResultJson:
     result = stored.result
-    fix = result.fix
     return {
         "name": result.name,
         "state": result.state,
         "message": make_storable(result.message),
         "cause": result.cause,
-        "fix": {"instruction": make_storable(fix.instruction), "url": fix.url} if fix else None,
+        "fix": _serialize_fix(result.fix) if result.fix else None,
         "since": stored.since.isoformat(),
         "fingerprint": result.fingerprint,
         "notes": [{"code": note.code, "message": note.message} for note in result.notes],
+        "is_expected": result.is_expected,
     }
 
 
+def _serialize_fix(fix: Fix) -> FixJson:
+    return {
+        "instruction": make_storable(fix.instruction),
+        "url": fix.url,
+        "action": fix.action,
+        "version": make_storable(fix.version),
+        "reference": make_storable(fix.reference),
+        "command": fix.command,
+    }
+
+
+def _parse_fix(entry: FixJson) -> Fix:
+    """Read a fix. If another version stored it without a known action, its button is a plain link."""
+    action = FixAction(entry["action"]) if entry.get("action") in FixAction.values else FixAction.VIEW_DETAILS
+    return Fix(
+        entry["instruction"],
+        entry["url"],
+        action,
+        version=entry.get("version", ""),
+        reference=entry.get("reference", ""),
+        command=entry.get("command", ""),
+    )
+
+
 def _parse(entry: ResultJson) -> StoredResult:
-    fix = Fix(entry["fix"]["instruction"], entry["fix"]["url"]) if entry["fix"] else None
+    fix = _parse_fix(entry["fix"]) if entry["fix"] else None
     name, state = CheckName(entry["name"]), ReadinessState(entry["state"])
     notes = tuple(Note(note["code"], note["message"]) for note in entry.get("notes", ()))
-    result = CheckResult(name, state, entry["message"], entry["cause"], fix, entry.get("fingerprint", ""), notes)
+    result = CheckResult(
+        name,
+        state,
+        entry["message"],
+        entry["cause"],
+        fix,
+        entry.get("fingerprint", ""),
+        notes,
+        is_expected=entry.get("is_expected", False),
+    )
     return StoredResult(result, datetime.fromisoformat(entry["since"]))
 
 

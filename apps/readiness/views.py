@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
+from django.contrib import messages
 from django.http import HttpResponse
-from django.shortcuts import redirect
-from django.views.decorators.http import require_POST
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permissions import filter_by_visibility, filter_visible_to
+from apps.core.api.problems import RateLimitError
 from apps.core.forms import ReasonForm
-from apps.deployments.views import get_environment_or_404
+from apps.databases import exemptions
+from apps.databases.models import ExemptionKind
+from apps.deployments.models import Environment
+from apps.deployments.permissions import get_release_visibility, may_see_releases
+from apps.deployments.views import get_environment_or_404, get_service_or_404
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
+from apps.readiness.sections import build_sections, get_results_version
+from apps.readiness.target_suggestions import accept_suggestion
 from apps.web.requests import Request
+
+NO_DATABASE_REASON = "Confirmed from the readiness check."
 
 
 @require_POST
@@ -24,4 +35,43 @@ def check_again(request: Request, slug: str, name: str) -> HttpResponse:
 def override_gate(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     gate_overrides.create_override(environment, by=request.person, reason=ReasonForm(request.POST).get_reason())
+    return redirect(get_readiness_url(environment))
+
+
+@require_POST
+def use_target(request: Request, slug: str, name: str) -> HttpResponse:
+    environment = get_environment_or_404(request, slug, name)
+    deployment = accept_suggestion(environment, request.POST.get("reference", ""), by=request.person)
+    messages.success(request, f"Marked {deployment.version} as known good.")
+    return _check_and_redirect(request, environment)
+
+
+@require_POST
+def record_no_database(request: Request, slug: str, name: str) -> HttpResponse:
+    environment = get_environment_or_404(request, slug, name)
+    exemption_request = exemptions.ExemptionRequest(ExemptionKind.NO_DATABASE, NO_DATABASE_REASON)
+    exemptions.record_exemption(environment, exemption_request, by=request.person)
+    messages.success(request, "Recorded that there is no database. You can revoke this on the schema page.")
+    return _check_and_redirect(request, environment)
+
+
+@require_GET
+def poll_sections(request: Request, slug: str) -> HttpResponse:
+    """Return the service's readiness sections, or 204 if the page already shows these results."""
+    service = get_service_or_404(request, slug)
+    may_see_releases(request.person).raise_if_denied()
+    environments = filter_visible_to(Environment.objects.active().filter(service=service), request.person)
+    environments = filter_by_visibility(environments, get_release_visibility(request.person))
+    sections = build_sections(list(environments.select_related("service").order_by("created_at")), request.person)
+    if request.GET.get("version") == get_results_version(sections):
+        return HttpResponse(status=204)
+    return render(request, "readiness/_updates.html", {"service": service, "sections": sections})
+
+
+def _check_and_redirect(request: Request, environment: Environment) -> HttpResponse:
+    """Show the result of a fix. If no check can run now, the fix's audit event queues one."""
+    try:
+        checking.check_now(environment, by=request.person)
+    except RateLimitError:
+        messages.info(request, "Readiness will be checked again shortly.")
     return redirect(get_readiness_url(environment))

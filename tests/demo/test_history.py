@@ -8,6 +8,7 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import Rule
 from apps.approvals.requests.queries import list_awaiting_vote
 from apps.approvals.rules.overlaps import find_overlaps
@@ -26,9 +27,10 @@ from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
 from apps.providers.models import Runner
 from apps.readiness.checking import run_check
+from apps.readiness.current import get_readiness
+from apps.readiness.target_suggestions import accept_suggestion
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import get_active_pin
-from apps.releases.tracking.registration import poll_and_register
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_effects
@@ -115,8 +117,9 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     (not_ready,) = list_not_ready()
     assert str(not_ready) == "Review player eu"
     commander = Person.objects.get(email__startswith="incident-commander@")
-    earlier_release = Deployment.objects.get(version="v1.18.1")
-    poll_and_register(not_ready, by=commander, version="v1.18.1", commit=earlier_release.commit, good=True)
+    fix = get_readiness(not_ready, FULL_VISIBILITY).problems[0].fix
+    assert fix.label == "Use v1.18.1 as the target"
+    accept_suggestion(not_ready, fix.reference, by=commander)
     assert list_not_ready() == []
 
     # A visitor can try a coordinated rollback of the known bad release.

@@ -98,7 +98,7 @@ def test_token_of_a_message_step_is_reported_and_logged_only_when_it_changes(sce
     for _ in range(2):
         [result] = check(scenario.environment, is_requested=True)
         assert (result.state, result.cause) == ("at_risk", f"credentials:{chat.pk}")
-        assert result.fix.url == reverse("providers:connection", args=[chat.pk])
+        assert result.fix.url == reverse("providers:connection", args=[chat.pk], fragment="credentials")
         assert count_check_events() == 1
 
     scenario.outside.control("faults", method="DELETE")

@@ -370,6 +370,9 @@ DEPLOYMENTS = {
     "api:check_environment_readiness": api_write(
         PROPOSE, MAY_APPROVE, REGISTER_DEPLOYMENTS, ADMINISTER, scopes=WRITE_OR_ADMIN, service=True
     ),
+    "readiness:sections": requires(SEE_INTERNAL, REGISTER_DEPLOYMENTS),
+    "readiness:use_target": requires(REGISTER_DEPLOYMENTS),
+    "readiness:record_no_database": requires(PROPOSE),
     "readiness:override": requires(PROPOSE, ADMINISTER, body=REASON),
     "api:override_readiness_requirement": api_write(PROPOSE, ADMINISTER, body=REASON),
     "freezes:list": INTERNAL_ONLY,

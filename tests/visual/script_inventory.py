@@ -15,6 +15,7 @@ SHARED_SCRIPTS = {
     "command-palette",
     "dialogs",
     "formatting",
+    "linked-field",
     "live-indicator",
     "menus",
     "relative-time",

@@ -81,6 +81,7 @@ SCRIPTS = (
     "search-address",
     "size-limit",
     "tabs",
+    "linked-field",  # after tabs, which shows the field's panel
     "lazy-tabs",
     "on-demand",
     "dialog-links",

@@ -25,9 +25,11 @@ from apps.approvals.voters import find_unfillable_slots
 from apps.communications.approvals import find_unreachable_approvers
 from apps.readiness.authorisation import MAX_LISTED_NAMES, Authorisation, Requirement, RollbackCase, find_unmet
 from apps.readiness.checks.channels import build_channel_result
+from apps.readiness.checks.connection_problems import build_role_fix
 from apps.readiness.checks.emergency_notes import iter_notes
 from apps.readiness.context import CheckContext, is_small_team
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.web import rest_api
 from rollback_portal.text import join_names
 
@@ -50,7 +52,7 @@ def _check_authorisation(context: CheckContext, authorisation: Authorisation) ->
     proposer_ids = authorisation.proposer_ids
     if not proposer_ids:
         message = "No one has permission to propose a rollback here."
-        fix = Fix("Give someone a role that can propose rollbacks.", reverse("people:people"))
+        fix = Fix("Give someone a role that can propose rollbacks.", reverse("people:people"), FixAction.ASSIGN_ROLE)
         cause = _get_cause(context, "no_proposer")
         return CheckResult(CheckName.APPROVERS, ReadinessState.NOT_READY, message, cause, fix)
 
@@ -97,9 +99,13 @@ def _check_case(
     if problem := _check_blocked_by_review(authorisation, case.policy, unmet, state, summary):
         return problem
     if authorisation.waiting_period_notice:
-        fix = Fix(authorisation.waiting_period_notice, reverse("people:people"))
+        fix = Fix(authorisation.waiting_period_notice, reverse("people:people"), FixAction.VIEW_DETAILS)
     elif is_team_of_one(context.environment.organisation_id):
-        fix = Fix("Add a second approver or, if you work alone, enable break-glass.", reverse("rules:rules"))
+        fix = Fix(
+            "Add a second approver or, if you work alone, enable break-glass.",
+            reverse("rules:emergency_rule"),
+            FixAction.EDIT_EMERGENCY_RULE,
+        )
     else:
         fix = _build_roles_fix(context, case.severity)
     cause = _get_cause(context, case.refusal_code)
@@ -121,9 +127,11 @@ def _check_sign_in(
             eligible_voter_ids.update(candidate_ids)
     invited_voter_ids = eligible_voter_ids - joined_voter_ids
     invited_proposer_ids = proposer_ids - joined_proposer_ids
-    invited_names = _format_names(invited_voter_ids | invited_proposer_ids)
+    invited_ids = invited_voter_ids | invited_proposer_ids
+    invited_names = _format_names(invited_ids)
     message = f"Too few users can sign in to propose and approve it. Not joined yet: {invited_names}."
-    fix = Fix("Send their invitations again, or give the role to someone else.", reverse("people:people"))
+    url = reverse("people:person", args=list(invited_ids)) if len(invited_ids) == 1 else reverse("people:people")
+    fix = Fix("Send their invitations again, or give the role to someone else.", url, FixAction.OPEN_INVITATION)
     return CheckResult(
         CheckName.APPROVERS, ReadinessState.AT_RISK, message, _get_cause(context, "approver_invited"), fix
     )
@@ -178,7 +186,9 @@ def _load_reviewed_requirement(authorisation: Authorisation, policy: PolicyDecis
 
 
 def _build_review_result(context: CheckContext, state: ReadinessState, message: str) -> CheckResult:
-    fix = Fix("Request a review of the unreviewed changes.", reverse("rules:unreviewed_changes"))
+    fix = Fix(
+        "Request a review of the unreviewed changes.", reverse("rules:unreviewed_changes"), FixAction.REVIEW_CHANGES
+    )
     return CheckResult(CheckName.APPROVERS, state, message, _get_cause(context, UNREVIEWED_CHANGES_CAUSE), fix)
 
 
@@ -196,9 +206,10 @@ def _check_notifications(
         if warning and warning.failure:
             return build_channel_result(CheckName.APPROVERS, warning.fact, warning.failure)
         if warning:
-            fix = Fix(
+            fix = build_role_fix(
+                context,
+                "chat",
                 "Add a chat or mail connection to the environment, or have the approvers enable notifications.",
-                context.settings_url,
             )
             cause = _get_cause(context, "approver_unreachable")
             return CheckResult(CheckName.APPROVERS, ReadinessState.AT_RISK, warning.fact, cause, fix)
@@ -232,7 +243,7 @@ def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
         "environment": str(context.environment.pk),
     }
     instruction = "Give the required role to another user, or add a backup approver."
-    return Fix(instruction, reverse("rules:eligible_approvers", query=query))
+    return Fix(instruction, reverse("rules:eligible_approvers", query=query), FixAction.ASSIGN_ROLE)
 
 
 def _get_cause(context: CheckContext, code: str) -> str:

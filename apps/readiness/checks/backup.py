@@ -12,7 +12,8 @@ from apps.providers import registry
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.checks.connection_states import get_database_state
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks.planning import BackupListing, list_with_missing_roles
 from rollback_portal.sdk.capabilities.backups import SupportsBackups
 from rollback_portal.sdk.contract import Availability, Risk, find_action
@@ -43,6 +44,7 @@ def _check_listing(context: CheckContext, listing: BackupListing) -> CheckResult
     fix = Fix(
         "Take a backup at the provider, and schedule one at least daily.",
         reverse("providers:connection", args=[connection.pk]),
+        FixAction.CHECK_AGAIN,
     )
     if listing.newest is None:
         message = f"The playbook restores a backup, but “{connection.name}” has none."
@@ -77,7 +79,11 @@ def _check_restore_limits(context: CheckContext) -> Iterator[CheckResult]:
     if not playbook_by_action:
         return
 
-    fix = Fix("Resolve this at the provider, then check again.", reverse("providers:connection", args=[connection.pk]))
+    fix = Fix(
+        "Resolve this at the provider, then check again.",
+        reverse("providers:connection", args=[connection.pk]),
+        FixAction.CHECK_AGAIN,
+    )
     for finding in get_database_state(context, connection).findings:
         actions = [name for name in playbook_by_action if finding.availability.get(name) is Availability.UNAVAILABLE]
         # Without a category, the account's plan lacks the feature. That is no risk, because the step becomes manual.

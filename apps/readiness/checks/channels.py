@@ -3,11 +3,12 @@
 from django.urls import reverse
 
 from apps.notifications.models import ChannelFailure
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 
 
 def build_channel_result(name: CheckName, consequence: str, failure: ChannelFailure) -> CheckResult:
     """Return an at-risk result. It is never worse, because a rollback or its fix needs no notification."""
-    fix = Fix(failure.remedy, reverse("communications:channel_failures"))
+    fix = Fix(failure.remedy, reverse("communications:channel_failures"), FixAction.TEST_CHANNEL)
     cause = f"channel_failing:{failure.key[:32]}"  # unlike the ID, the key is the same if the failure recurs
     return CheckResult(name, ReadinessState.AT_RISK, f"{consequence} {failure.summary}", cause, fix)

@@ -5,7 +5,12 @@ from __future__ import annotations
 from django.urls import reverse
 
 from apps.providers.models import Connection, Runner, RunnerState
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.providers.registry import get_provider
+from apps.readiness.context import CheckContext
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
+
+RESTART_RUNNER_COMMAND = "sudo systemctl restart rollback-portal-runner"
 
 
 def get_credentials_cause(connection: Connection) -> str:
@@ -23,10 +28,31 @@ def build_connection_result(
     """Return a failing check result that blames the connection, or its runner if that is not online."""
     runner = connection.runner
     if runner and runner.state != RunnerState.ONLINE:
-        fix = Fix(f"Bring the runner “{runner}” online.", reverse("providers:runner", args=[runner.pk]))
-        return CheckResult(name, state, message, get_runner_cause(runner), fix)
+        return CheckResult(name, state, message, get_runner_cause(runner), build_runner_fix(runner))
     fix = Fix(
         f"Check the connection “{connection.name}” and its credentials.",
         reverse("providers:connection", args=[connection.pk]),
+        FixAction.VIEW_CONNECTION,
     )
     return CheckResult(name, state, message, get_credentials_cause(connection), fix)
+
+
+def build_runner_fix(runner: Runner) -> Fix:
+    """Return the fix for a runner that is not online."""
+    url = reverse("providers:runner", args=[runner.pk])
+    if runner.state == RunnerState.PENDING:
+        return Fix(f"Install and enrol the runner “{runner}”.", f"{url}#new-token", FixAction.ENROL_RUNNER)
+    if runner.state == RunnerState.REVOKED:
+        instruction = f"Add a new runner, and select it in the connections that use “{runner}”."
+        return Fix(instruction, reverse("providers:create_runner", fragment="id_name"), FixAction.ADD_RUNNER)
+    instruction = f"Check that the server of “{runner}” can reach the portal, and restart the runner's service there."
+    return Fix(instruction, url, FixAction.CHECK_AGAIN, command=RESTART_RUNNER_COMMAND)
+
+
+def build_role_fix(context: CheckContext, role: str, instruction: str) -> Fix:
+    """Lead to the environment's field for the role or, if no connection could fill it, to adding one."""
+    connections = Connection.objects.active_in(context.environment.organisation_id)
+    providers = [get_provider(slug) for slug in set(connections.values_list("provider", flat=True))]
+    if any(not provider.roles or role in provider.roles for provider in providers):
+        return Fix(instruction, f"{context.settings_url}#id_connections_{role}", FixAction.SELECT_CONNECTION)
+    return Fix(instruction, reverse("providers:choose_provider"), FixAction.ADD_CONNECTION)

@@ -17,7 +17,8 @@ from apps.readiness.checks.connection_states import (
     list_connection_states,
 )
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from rollback_portal.sdk.check_support import EXPIRY_WARNING_PERIOD
 from rollback_portal.sdk.contract import ErrorCategory, Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
@@ -79,8 +80,19 @@ def _build_error_result(state: ConnectionState, error: Finding, now: datetime) -
     else:
         message = f"The connection “{connection.name}” failed its check."
         instruction = "Fix the error that the connection's page shows."
-    fix = Fix(instruction, reverse("providers:connection", args=[connection.pk]))
+    is_rejected = error.category in (ErrorCategory.CREDENTIALS, ErrorCategory.PERMISSION)
+    fix = _build_fix(state, instruction, needs_credentials=is_rejected or error.code == UNDECRYPTABLE_CODE)
+    if error.code == WITHHELD_CODE:  # the user must see the new destination before entering credentials for it
+        url = reverse("providers:connection", args=[connection.pk], fragment="withheld-credentials")
+        fix = Fix(instruction, url, FixAction.REPLACE_CREDENTIALS)
     return CheckResult(CheckName.CREDENTIALS, state.classify(error), message, get_credentials_cause(connection), fix)
+
+
+def _build_fix(state: ConnectionState, instruction: str, *, needs_credentials: bool) -> Fix:
+    url = reverse("providers:connection", args=[state.connection.pk])
+    if needs_credentials and state.provider.credentials:
+        return Fix(instruction, f"{url}#credentials", FixAction.REPLACE_CREDENTIALS)
+    return Fix(instruction, f"{url}#check-results", FixAction.VIEW_CONNECTION)
 
 
 def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
@@ -105,7 +117,7 @@ def _check_expiry(state: ConnectionState, now: datetime) -> CheckResult | None:
             instruction = "Replace the credentials."
         else:
             instruction = "Replace the credentials, or edit the connection to correct their expiry date."
-    fix = Fix(instruction, reverse("providers:connection", args=[connection.pk]))
+    fix = _build_fix(state, instruction, needs_credentials=True)
     return CheckResult(
         CheckName.CREDENTIALS, ReadinessState.AT_RISK, message, f"credentials_expiry:{connection.pk}", fix
     )

@@ -17,7 +17,8 @@ from apps.drills.models import Drill, Outcome
 from apps.drills.states import DrillState
 from apps.playbooks.definition import ActionStep, Definition
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import load_plan
 from apps.rollbacks.states import APPLIED_STATES, RollbackState
@@ -61,7 +62,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         # Drills cannot run in production, so suggest one for production only if the playbook has never succeeded.
         could_drill_help = not environment.is_production or not proofs
         if could_drill_help:
-            fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]))
+            fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]), FixAction.VIEW_DETAILS)
     yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
 
 
@@ -166,7 +167,7 @@ def _report_failure(drill: Drill, environment: Environment, slug: str) -> CheckR
         ReadinessState.AT_RISK,
         f"The latest drill of this playbook failed {location} on {drill.ended_at:%-d %b %Y}.",
         cause=f"drill:{environment.service_id}:{slug}",
-        fix=Fix("Fix the cause of the failure, then repeat the drill.", url),
+        fix=Fix("Fix the cause of the failure, then repeat the drill.", url, FixAction.VIEW_DETAILS),
     )
 
 

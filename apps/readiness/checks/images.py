@@ -10,7 +10,8 @@ from apps.deployments.models import Deployment, ImageReport, ImageState
 from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.releases.targets import Target, list_targets
 from rollback_portal.sdk.shared import ecr
 
@@ -59,11 +60,19 @@ def _find_target_without_image(context: CheckContext, targets: list[Target]) -> 
 def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult:
     """Report a release that cannot be restored because one of its images is missing."""
     message = f"{skipped.deployment} cannot be restored. {skipped.usable_reason}"
-    fix = Fix(RESTORE_INSTRUCTION, context.service_url)
+    fix = Fix(RESTORE_INSTRUCTION, context.service_url, FixAction.CHECK_AGAIN)
     environment_id = context.environment.pk
     # Notifications are deduplicated by cause, so reuse the causes that the rollback target check reports.
     if context.target is None:  # there is no other release to roll back to
-        return CheckResult(CheckName.IMAGES, ReadinessState.NOT_READY, message, f"no_target:{environment_id}", fix)
+        is_expected = any(result.is_expected for result in context.earlier_results)
+        return CheckResult(
+            CheckName.IMAGES,
+            ReadinessState.NOT_READY,
+            message,
+            f"no_target:{environment_id}",
+            fix,
+            is_expected=is_expected,
+        )
     return CheckResult(CheckName.IMAGES, ReadinessState.AT_RISK, message, f"target_gone:{environment_id}", fix)
 
 
@@ -84,7 +93,7 @@ def _build_target_result(context: CheckContext, target: Deployment, report: Imag
 
 def _build_risk_result(context: CheckContext, introduction: str, report: ImageReport) -> CheckResult:
     cause = f"image_{report.state}:{context.environment.pk}"
-    fix = Fix(INSTRUCTION_BY_RISK[report.state], context.service_url)
+    fix = Fix(INSTRUCTION_BY_RISK[report.state], context.service_url, FixAction.CHECK_AGAIN)
     return CheckResult(CheckName.IMAGES, ReadinessState.AT_RISK, f"{introduction} {report.summary}", cause, fix)
 
 
@@ -97,11 +106,16 @@ def _build_unknown_result(context: CheckContext, message: str, report: ImageRepo
             return build_connection_result(CheckName.IMAGES, ReadinessState.UNKNOWN, message, connection)
     if not report.registry:  # no registry could be derived from the image name
         cause = f"image_unchecked:{context.environment.pk}"
-        fix = Fix("Check the image names at the hosting provider, and check again.", context.service_url)
+        fix = Fix(
+            "Check the image names at the hosting provider, and check again.",
+            context.service_url,
+            FixAction.CHECK_AGAIN,
+        )
         return CheckResult(CheckName.IMAGES, ReadinessState.UNKNOWN, message, cause, fix)
     provider_slug = "aws_ecr" if ecr.REGISTRY_RE.fullmatch(report.registry) else "oci_registry"
     fix = Fix(
         f"Add a connection for {report.registry} with pull access. For a private network, select a runner.",
         reverse("providers:create_connection", args=[provider_slug]),
+        FixAction.ADD_CONNECTION,
     )
     return CheckResult(CheckName.IMAGES, ReadinessState.UNKNOWN, message, f"registry:{report.registry}", fix)

@@ -17,7 +17,8 @@ from apps.providers.models import Connection
 from apps.readiness.authorisation import MAX_LISTED_NAMES
 from apps.readiness.checks.channels import build_channel_result
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from rollback_portal.text import join_names
 
 
@@ -67,6 +68,7 @@ def _check_administrators(environment: Environment, health: ChannelHealth) -> Ch
     fix = Fix(
         "Turn on a notification channel for an administrator, add an on-call schedule, or connect a pager.",
         reverse("communications:notification_settings"),
+        FixAction.EDIT_NOTIFICATIONS,
     )
     return CheckResult(CheckName.PAGING, ReadinessState.AT_RISK, message, "paging:no_schedule", fix)
 
@@ -77,13 +79,16 @@ def _check_person(person: Person, environment: Environment, health: ChannelHealt
     if not recipients.has_access(person, environment):
         obstacle = "they cannot see this environment's incidents"
         instruction = "Give them a role with access to the environment, or change the schedule."
+        fix = Fix(
+            instruction, reverse("people:person", args=[person.pk], fragment="assign-role"), FixAction.ASSIGN_ROLE
+        )
     elif not channels:
         obstacle = "they have no notification channel"
-        instruction = "Set up email, or ask them to turn on a channel in their notification settings."
+        instruction = "Ask them to turn on a notification channel, set up email, or put someone else on call."
+        fix = Fix(instruction, reverse("people:on_call"), FixAction.EDIT_SCHEDULE)
     elif failure := health.find_outage(channels):
         return build_channel_result(CheckName.PAGING, f"{person.name} is on call but has no working channel.", failure)
     else:
         return None
     message = f"{person.name} is on call but cannot be paged, because {obstacle}."
-    fix = Fix(instruction, reverse("people:on_call"))
     return CheckResult(CheckName.PAGING, ReadinessState.AT_RISK, message, f"paging:{person.pk}", fix)

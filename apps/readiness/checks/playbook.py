@@ -19,11 +19,12 @@ from apps.playbooks.definition import Definition, OnFailure
 from apps.providers.models import Connection
 from apps.readiness.authorisation import Authorisation
 from apps.readiness.checks.backup import get_missing_backup_cause
-from apps.readiness.checks.connection_problems import build_connection_result
+from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
 from apps.readiness.checks.freezes import describe_lifting
 from apps.readiness.context import CheckContext
+from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.links import get_dry_run_url
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, build_fingerprint, classify_failure
+from apps.readiness.results import CheckName, CheckResult, ReadinessState, build_fingerprint, classify_failure
 from apps.rollbacks.advice import FailedRead, PlanPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import (
@@ -85,9 +86,13 @@ def _describe_manual_steps(plan: PlanPreview) -> str:
 
 def _build_missing_result(context: CheckContext) -> CheckResult:
     message = "No published rollback playbook can run with this environment's connections."
-    fix = Fix("Publish a rollback playbook that uses the environment's connections.", reverse("playbooks:list"))
+    fix = Fix(
+        "Publish a rollback playbook that uses the environment's connections.",
+        reverse("playbooks:list"),
+        FixAction.CHOOSE_PLAYBOOK,
+    )
     if "hosting" not in context.environment.connected_roles:
-        fix = Fix("Add a hosting connection to the environment.", context.settings_url)
+        fix = build_role_fix(context, "hosting", "Add a hosting connection to the environment.")
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, _get_cause(context, "no_playbook"), fix)
 
 
@@ -105,14 +110,24 @@ def _check_selection(context: CheckContext, default: Definition) -> CheckResult 
             continue
         if playbook.slug == requested_slug or _is_better_fit(context, alternative, default):
             roles = join_names([ROLES[role] for role in missing_roles], "and")
-            fix = Fix(f"Add the missing connections to the environment: {roles}.", context.settings_url)
+            fix = build_role_fix(
+                context, next(iter(missing_roles)), f"Add the missing connections to the environment: {roles}."
+            )
             return _build_selection_result(context, f"“{playbook.name}” lacks a connection.", fix)
 
     if requested_slug:
-        fix = Fix("Publish that playbook, or name another when you register releases.", reverse("playbooks:list"))
+        fix = Fix(
+            "Publish that playbook, or name another when you register releases.",
+            reverse("playbooks:list"),
+            FixAction.CHOOSE_PLAYBOOK,
+        )
         return _build_selection_result(context, "The playbook registered for the live release is not available.", fix)
     if not default.applies_to.includes_service(service_slugs):
-        fix = Fix("Publish a rollback playbook that applies to this service.", reverse("playbooks:list"))
+        fix = Fix(
+            "Publish a rollback playbook that applies to this service.",
+            reverse("playbooks:list"),
+            FixAction.CHOOSE_PLAYBOOK,
+        )
         return _build_selection_result(context, "The available playbooks apply only to other services.", fix)
     return None
 
@@ -141,7 +156,9 @@ def _check_git_file(context: CheckContext) -> CheckResult | None:
         return None
     message = f"A rollback would use “{playbook.name}”, which was deleted in Git."
     url = reverse("playbooks:playbook", args=[playbook.slug])
-    fix = Fix("Restore its file, unlink it from Git, or replace it with another playbook.", url)
+    fix = Fix(
+        "Restore its file, unlink it from Git, or replace it with another playbook.", url, FixAction.EDIT_PLAYBOOK
+    )
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"playbook_deleted:{playbook.pk}", fix)
 
 
@@ -157,7 +174,11 @@ def _check_freezes(context: CheckContext) -> CheckResult | None:
         return None
     lifting = describe_lifting(Authorisation(context), freeze)
     message = f"{reason} An approved rollback would wait until it is lifted. {lifting}"
-    fix = Fix("Lift the freeze when it is no longer needed.", reverse("freezes:list"))
+    fix = Fix(
+        "Lift the freeze when it is no longer needed.",
+        reverse("freezes:list", fragment=str(freeze.pk)),
+        FixAction.LIFT_FREEZE,
+    )
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"freeze:{freeze.pk}", fix)
 
 
@@ -168,7 +189,7 @@ def _check_stopped_run(context: CheckContext) -> CheckResult | None:
     if stopped_run is None:
         return None
     message = "A stopped run holds this environment. Another rollback would wait until it ends."
-    fix = Fix("Continue or cancel that run.", stopped_run.get_absolute_url())
+    fix = Fix("Continue or cancel that run.", stopped_run.get_absolute_url(), FixAction.OPEN_RUN)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, f"stopped_run:{stopped_run.pk}", fix)
 
 
@@ -282,7 +303,7 @@ def _find_query_precondition(plan: PlanPreview) -> StepSpec | None:
 
 def _build_dry_run_fix(context: CheckContext, instruction: str = DRY_RUN_INSTRUCTION) -> Fix:
     assert context.revision is not None
-    return Fix(instruction, get_dry_run_url(context.environment, context.revision))
+    return Fix(instruction, get_dry_run_url(context.environment, context.revision), FixAction.DRY_RUN)
 
 
 def _get_connection(context: CheckContext, connection_id: str) -> Connection:

@@ -15,21 +15,16 @@ from apps.deployments.validation import clean_public_url
 from apps.providers.models import Runner, RunnerState
 from apps.providers.runner_environments import get_denial
 from apps.providers.runners import ACCESS_CODE, ACCESS_CODES, RUNNER_WIDE_CODES, is_runner_outdated
-from apps.readiness.checks.connection_problems import get_credentials_cause, get_runner_cause
+from apps.readiness.checks.connection_problems import build_runner_fix, get_credentials_cause, get_runner_cause
 from apps.readiness.checks.connection_states import ConnectionState, list_connection_states
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState, classify_failure
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from rollback_portal.sdk.contract import Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
 from rollback_portal.sdk.runners import JobKind
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 from rollback_portal.text import join_names
-
-INSTRUCTION_BY_STATE = {
-    RunnerState.OFFLINE: "Start the runner on its server, and check that it can reach the portal.",
-    RunnerState.PENDING: "Install and enrol the runner.",
-    RunnerState.REVOKED: "Add a new runner, and select it in the connections that use this one.",
-}
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -52,12 +47,13 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
     unavailable_state = classify_failure(is_conclusive=True, stops_run=state.is_required)
     if runner_state != RunnerState.ONLINE:
         message = f"The runner “{runner}” is {str(runner_state.label).lower()}."
-        fix = Fix(INSTRUCTION_BY_STATE[runner_state], runner_url)
+        fix = build_runner_fix(runner)
         return CheckResult(CheckName.RUNNER, unavailable_state, message, get_runner_cause(runner), fix)
     if denial := get_denial(runner, context.environment.to_ref()):
         cause = f"runner_denied:{runner.pk}:{context.environment.pk}"  # a key that groups results with one root cause
         _attribute_failures(context, state, cause)  # group the connection's failed calls under the same key
-        fix = Fix("Allow the runner in this environment.", runner_url)
+        url = reverse("providers:edit_runner", args=[runner.pk], fragment="id_environments")
+        fix = Fix("Allow the runner in this environment.", url, FixAction.EDIT_SETTING)
         return CheckResult(CheckName.RUNNER, unavailable_state, denial, cause, fix)
     if error := state.runner_error:
         result = _build_error_result(state, runner, error)
@@ -65,12 +61,12 @@ def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult 
         return result
     if is_runner_outdated(runner.inventory):
         message = f"The runner “{runner}” is online, but its version cannot test its access."
-        fix = Fix(UPGRADE_INSTRUCTION, runner_url)
+        fix = Fix(UPGRADE_INSTRUCTION, runner_url, FixAction.CHECK_AGAIN)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, f"runner_outdated:{runner.pk}", fix)
-    return _find_url_problem(context, state, runner_url)
+    return _find_url_problem(context, state)
 
 
-def _find_url_problem(context: CheckContext, state: ConnectionState, runner_url: str) -> CheckResult | None:
+def _find_url_problem(context: CheckContext, state: ConnectionState) -> CheckResult | None:
     """Return a problem if this connection's runner must check the environment's public URL, but cannot.
 
     A runner makes that request when the portal cannot reach the URL. Without it, a rollback could not be verified.
@@ -88,7 +84,11 @@ def _find_url_problem(context: CheckContext, state: ConnectionState, runner_url:
     if not problem:
         return None
     message = f"A rollback could not be verified at {url}. {problem}"
-    fix = Fix("Update the runner, or change the environment's URL.", runner_url)
+    fix = Fix(
+        "Update the runner, or change the environment's URL.",
+        f"{context.settings_url}#id_public_url",
+        FixAction.EDIT_SETTING,
+    )
     return CheckResult(CheckName.RUNNER, ReadinessState.AT_RISK, message, f"runner_url:{context.environment.pk}", fix)
 
 
@@ -107,14 +107,14 @@ def _build_error_result(state: ConnectionState, runner: Runner, error: Finding) 
     url = reverse("providers:connection", args=[connection.pk])
     if error.category in INCONCLUSIVE_CATEGORIES:
         message = f"The runner “{runner}” gave no usable response for “{connection.name}”."
-        fix = Fix("Check the runner's log and its server's load, then check again.", url)
+        fix = Fix("Check the runner's log and its server's load, then check again.", url, FixAction.CHECK_AGAIN)
         return CheckResult(CheckName.RUNNER, ReadinessState.UNKNOWN, message, cause, fix)
     if error.code in ACCESS_CODES:  # other errors are not quoted, as they may contain server output
         message = f"The runner “{runner}” failed its access test. {error.message}"
-        fix = Fix("Fix this on the runner's server, then check again.", url)
+        fix = Fix("Fix this on the runner's server, then check again.", url, FixAction.CHECK_AGAIN)
     else:
         message = f"The runner “{runner}” cannot use “{connection.name}”."
-        fix = Fix("Fix the error that the connection's page shows.", url)
+        fix = Fix("Fix the error that the connection's page shows.", url, FixAction.VIEW_CONNECTION)
     return CheckResult(CheckName.RUNNER, state.classify(error), message, cause, fix)
 
 

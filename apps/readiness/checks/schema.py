@@ -12,12 +12,13 @@ from dataclasses import replace
 from django.urls import reverse
 
 from apps.databases.evidence import Gap, list_databases
-from apps.databases.exemptions import is_recorded_without_database
+from apps.databases.exemptions import has_database_connection, is_recorded_without_database
 from apps.databases.reading import read_now
 from apps.deployments.models import Deployment, Environment
-from apps.readiness.checks.connection_problems import build_connection_result
+from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks.planning import (
     SchemaVerdict,
     assess_live_release,
@@ -36,14 +37,8 @@ LIVE_RELEASE_CAUSE_PREFIX = "schema_changed_under_live:"
 NO_EVIDENCE_FIX = "Connect the Postgres database, report migrations with each deployment, or record that there is none."
 READ_NOW_FIX = "Read the schema now."
 NEXT_RELEASE_FIX = "Review the migrations since the target. The check recovers once a newer release is the target."
-FIX_BY_GAP = {
-    Gap.DEPLOYING: READ_NOW_FIX,
-    Gap.NOT_READ: READ_NOW_FIX,
-    Gap.OUTDATED: READ_NOW_FIX,
-    Gap.NO_BASELINE: NEXT_RELEASE_FIX,
-    Gap.LATE_BASELINE: NEXT_RELEASE_FIX,
-    Gap.UNREADABLE: "Let the connection read the migration history, or record that no migrations run at start-up.",
-}
+UNREADABLE_FIX = "Let the connection read the migration history, or record that no migrations run at start-up."
+CONNECT_DATABASE_FIX = "Connect the Postgres database, or report migrations with each deployment."
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -57,11 +52,11 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         read_now(environment)
     url = reverse("schema:detail", args=[environment.service.slug, environment.name])
     if environment.live and (live_verdict := assess_live_release(environment.live)).breaking_changes:
-        fix = Fix(LIVE_RELEASE_FIX, f"{url}?target={environment.live_id}")
+        fix = Fix(LIVE_RELEASE_FIX, f"{url}?target={environment.live_id}", FixAction.REVIEW_SCHEMA)
         cause = f"{LIVE_RELEASE_CAUSE_PREFIX}{environment.pk}"
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(live_verdict), cause, fix)
     if warning := describe_history_resets(environment):
-        fix = Fix(HISTORY_RESET_FIX, f"{url}#undo")
+        fix = Fix(HISTORY_RESET_FIX, f"{url}#undo", FixAction.VIEW_SQL)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, warning, f"history_reset:{environment.pk}", fix)
     if target is None:
         return
@@ -73,17 +68,23 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if has_known_incompatibility:
         deduplication_key = get_incompatibility_cause(environment, current_deployment)
         repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
-        fix = Fix(repair_fix if verdict.repair.repairs else INCOMPATIBLE_FIX, url)
+        fix = Fix(INCOMPATIBLE_FIX, f"{url}#schema", FixAction.REVIEW_SCHEMA)
+        if verdict.repair.repairs:
+            fix = Fix(repair_fix, f"{url}#schema", FixAction.VIEW_SQL)
         if verdict.breaking_changes and all(assessed.change.history_repair for assessed in verdict.breaking_changes):
-            fix = Fix(HISTORY_REPAIR_FIX, url)
+            fix = Fix(HISTORY_REPAIR_FIX, f"{url}#schema", FixAction.VIEW_SQL)
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
     elif unreadable_database is None:
-        yield from _check_without_known_risk(environment, verdict, url)
+        yield from _check_without_known_risk(context, verdict, url)
 
     if unreadable_database:
         connection = unreadable_database.connection
         message = verdict.unknown_reason if has_known_incompatibility else _describe(verdict)
-        fix = Fix(f"Restore access to the database through “{connection.name}”. The schema page shows the error.", url)
+        fix = Fix(
+            f"Restore access to the database through “{connection.name}”. The schema page shows the error.",
+            f"{url}#databases",
+            FixAction.VIEW_DETAILS,
+        )
         result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
         yield replace(result, fix=fix)  # instead of the generic advice for a failing connection
 
@@ -106,8 +107,9 @@ def get_incompatibility_cause(environment: Environment, current_deployment: Depl
     return f"schema_incompatible:{subject.pk}"
 
 
-def _check_without_known_risk(environment: Environment, verdict: SchemaVerdict, url: str) -> Iterator[CheckResult]:
+def _check_without_known_risk(context: CheckContext, verdict: SchemaVerdict, url: str) -> Iterator[CheckResult]:
     """Report a schema with no known incompatibility: as ready, or as unknown if there is too little data to tell."""
+    environment = context.environment
     if not verdict.unknown_reason:
         yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict))
         return
@@ -117,6 +119,18 @@ def _check_without_known_risk(environment: Environment, verdict: SchemaVerdict, 
     if has_no_sign_of_database and is_recorded_without_database(environment):
         yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, "The environment is recorded as having no database.")
         return
-    fix = Fix(FIX_BY_GAP[snapshot_problem] if snapshot_problem else NO_EVIDENCE_FIX, url)
+    fix = _build_evidence_fix(context, verdict, snapshot_problem, url)
     deduplication_key = f"schema_unknown:{environment.pk}"
     yield CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, _describe(verdict), deduplication_key, fix)
+
+
+def _build_evidence_fix(context: CheckContext, verdict: SchemaVerdict, gap: Gap | None, url: str) -> Fix:
+    if gap in (Gap.NO_BASELINE, Gap.LATE_BASELINE):
+        return Fix(NEXT_RELEASE_FIX, f"{url}#schema", FixAction.REVIEW_SCHEMA)
+    if gap == Gap.UNREADABLE:
+        return Fix(UNREADABLE_FIX, f"{url}#new-exemption", FixAction.RECORD_EXEMPTION)
+    if gap:
+        return Fix(READ_NOW_FIX, url, FixAction.READ_SCHEMA)
+    if verdict.migrations or has_database_connection(context.environment):
+        return build_role_fix(context, "database", CONNECT_DATABASE_FIX)
+    return Fix(NO_EVIDENCE_FIX, url, FixAction.RECORD_NO_DATABASE)

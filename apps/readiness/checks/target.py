@@ -5,23 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from django.db.models import Q
 from django.urls import reverse
 
-from apps.deployments.models import Environment
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.checks.images import RESTORE_INSTRUCTION
 from apps.readiness.checks.target_trial import check_trial
 from apps.readiness.context import CheckContext
-from apps.readiness.links import get_dry_run_url
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.links import get_dry_run_url, get_readiness_url, get_verdict_url
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.readiness.stored_results import parse_results
+from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_suggestions, iter_stored_suggestions
 from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
 from apps.releases.tracking import get_hosting_connection
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW
 from rollback_portal.text import format_count
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
 MAX_PREVIOUS_RELEASE_AGE = timedelta(days=90)
-NEWER_TARGET_INSTRUCTION = "Mark a newer release as known good, or deploy again to get a recent target."
+ROLLBACK_WINDOW = timedelta(hours=1)  # a target that disappears later than this after a rollback is a new problem
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -33,12 +37,13 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if target is None:
         yield _build_missing_result(context, targets)
         return
+    newer_targets = targets[: targets.index(target)]  # the list is ordered newest first
     results = [
-        _check_availability(context, target),
+        _check_availability(context, target, newer_targets),
         _check_evidence(context, target),
-        _check_skipped_release(context, target, targets),
+        _check_skipped_release(context, target, newer_targets),
         _check_expiry(context, target),
-        _check_age(context, target),
+        _check_age(context, target, newer_targets),
     ]
     problems = [result for result in results if result is not None]
     if problems:
@@ -49,24 +54,79 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         yield trial_result
 
 
-def get_missing_target_cause(environment: Environment) -> str:
-    return f"no_target:{environment.pk}"
-
-
 def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> CheckResult:
     """Report that there is no default target, with the fix that matches the reason."""
     environment = context.environment
-    has_no_earlier_release = all(target.is_live for target in targets)
-    if has_no_earlier_release:
-        url = reverse("releases:create_deployment", args=[environment.service.slug, environment.name])
-        fix = Fix("Register an earlier deployment as known good, or deploy another release.", url)
-    elif any(target.is_eligible_if_available and target.availability.is_image_missing for target in targets):
-        fix = Fix(RESTORE_INSTRUCTION, context.service_url)
+    cause = f"no_target:{environment.pk}"
+    is_expected = _is_left_by_rollback(context, targets, cause)
+    suggestion = next(iter_stored_suggestions(targets), None)
+    if suggestion is None and context.host_report and not context.host_report.problem:
+        suggestion = next(iter_hosted_suggestions(environment), None)
+
+    if suggestion:
+        fix = _build_suggestion_fix(context, suggestion)
+    elif is_expected:
+        fix = Fix("Deploy the next release as usual.", context.service_url, FixAction.VIEW_DETAILS)
     else:
-        instruction = "Mark an earlier release that is still available as known good, or deploy another release."
-        fix = Fix(instruction, context.service_url)
+        fix = _build_missing_fix(context, targets)
     message = explain_no_target(targets)
-    return CheckResult(CheckName.TARGET, ReadinessState.NOT_READY, message, get_missing_target_cause(environment), fix)
+    if is_expected:
+        message = f"No older target after the rollback. {environment.live} can be the next release's target."
+    return CheckResult(CheckName.TARGET, ReadinessState.NOT_READY, message, cause, fix, is_expected=is_expected)
+
+
+def _is_left_by_rollback(context: CheckContext, targets: Sequence[Target], cause: str) -> bool:
+    """Return whether a rollback restored the live release, it has no known fault, and no target was lost since."""
+    environment = context.environment
+    live = environment.live
+    if live is None or any(target.is_live and target.eligibility.is_excluded for target in targets):
+        return False
+    if environment.live_since and any(target.is_eligible_if_available for target in targets):
+        previous = parse_results(context.stored.results)
+        missing_since = next((entry.since for entry in previous if entry.result.cause == cause), context.now)
+        if missing_since > environment.live_since + ROLLBACK_WINDOW:
+            return False
+    restored_live = Q(rolled_back_to=live)
+    if live.release_id:  # some providers restore a release as a new deployment
+        restored_live |= Q(rolled_back_to__release=live.release_id)
+    finishing_runs = Rollback.objects.active().filter(target=live, previous__deployed_at__gt=live.deployed_at)
+    return environment.deployments.filter(restored_live).exists() or finishing_runs.exists()
+
+
+def _build_missing_fix(context: CheckContext, targets: Sequence[Target]) -> Fix:
+    environment = context.environment
+    if any(target.is_eligible_if_available and target.availability.is_image_missing for target in targets):
+        return Fix(RESTORE_INSTRUCTION, context.service_url, FixAction.CHECK_AGAIN)
+    for target in targets:
+        if target.eligibility.is_excluded and not (target.is_live or target.is_newer or target.usable is False):
+            version = target.deployment.version
+            instruction = f"Deploy another release or, if {version} was not at fault, mark it as known good."
+            return Fix(instruction, get_verdict_url(target.deployment), FixAction.MARK_RELEASE, version)
+    if context.host_report:  # the provider lists nothing that could be registered
+        return Fix("Deploy another release, then check again.", context.service_url, FixAction.CHECK_AGAIN)
+    url = reverse(
+        "releases:create_deployment", args=[environment.service.slug, environment.name], fragment="id_version"
+    )
+    return Fix(
+        "Register an earlier deployment as known good, or deploy another release.", url, FixAction.REGISTER_DEPLOYMENT
+    )
+
+
+def _build_suggestion_fix(context: CheckContext, suggestion: TargetSuggestion) -> Fix:
+    instruction = f"If {suggestion.version} ran without problems, use it as the target. This marks it as known good."
+    return Fix(
+        instruction,
+        get_readiness_url(context.environment),
+        FixAction.USE_TARGET,
+        suggestion.version,
+        suggestion.reference,
+    )
+
+
+def _build_newer_target_fix(context: CheckContext, newer_targets: Sequence[Target]) -> Fix:
+    if suggestion := next(iter_stored_suggestions(newer_targets), None):
+        return _build_suggestion_fix(context, suggestion)
+    return Fix("Deploy again to get a recent target.", context.service_url, FixAction.CHECK_AGAIN)
 
 
 def _build_ready_result(target: Target) -> CheckResult:
@@ -77,7 +137,7 @@ def _build_ready_result(target: Target) -> CheckResult:
     return CheckResult(CheckName.TARGET, ReadinessState.READY, message)
 
 
-def _check_availability(context: CheckContext, target: Target) -> CheckResult | None:
+def _check_availability(context: CheckContext, target: Target, newer_targets: Sequence[Target]) -> CheckResult | None:
     """Return a problem if the rollback target must be downloaded first, or its availability is unknown.
 
     Without a hosting connection that can list releases, there is nothing to check.
@@ -95,11 +155,14 @@ def _check_availability(context: CheckContext, target: Target) -> CheckResult | 
         instruction = "Start a dry run of the playbook, which downloads it, and exclude it from clean-up jobs."
         url = get_dry_run_url(context.environment, context.revision) if context.revision else context.service_url
         cause = f"target_not_downloaded:{context.environment.pk}"
-        return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, Fix(instruction, url))
+        return CheckResult(
+            CheckName.TARGET, ReadinessState.AT_RISK, message, cause, Fix(instruction, url, FixAction.DRY_RUN)
+        )
     is_available, reason = check_availability(target.deployment, host_report)
     if is_available is None:  # the host's report neither confirms nor rules it out
         message = f"Could not check whether {version} is still available. {reason}"
-        return _build_problem(context, ReadinessState.UNKNOWN, "target_stale", message, NEWER_TARGET_INSTRUCTION)
+        fix = _build_newer_target_fix(context, newer_targets)
+        return _build_problem(context, ReadinessState.UNKNOWN, "target_stale", message, fix)
     return None
 
 
@@ -109,13 +172,14 @@ def _check_evidence(context: CheckContext, target: Target) -> CheckResult | None
         return None
     version = target.deployment.version
     message = f"A rollback would go back to {version}, which is not known to be good."
-    instruction = f"Mark {version} as known good if it ran without problems."
-    return _build_problem(context, ReadinessState.AT_RISK, "target_no_evidence", message, instruction)
+    fix = _build_suggestion_fix(context, TargetSuggestion(version, target.deployment.reference))
+    return _build_problem(context, ReadinessState.AT_RISK, "target_no_evidence", message, fix)
 
 
-def _check_skipped_release(context: CheckContext, target: Target, targets: Sequence[Target]) -> CheckResult | None:
+def _check_skipped_release(
+    context: CheckContext, target: Target, newer_targets: Sequence[Target]
+) -> CheckResult | None:
     """Report a newer release that would be the default target if it were still available."""
-    newer_targets = targets[: targets.index(target)]  # the list is ordered newest first
     for candidate in newer_targets:
         is_other_release = not candidate.deployment.has_same_release(target.deployment)
         if is_other_release and candidate.is_eligible_if_available:
@@ -127,7 +191,8 @@ def _check_skipped_release(context: CheckContext, target: Target, targets: Seque
             is_image_missing = candidate.availability.is_image_missing
             remedy = RESTORE_INSTRUCTION if is_image_missing else "Keep previous releases for longer."
             instruction = f"{remedy} To accept the older target, mark {version} as known bad."
-            return _build_problem(context, ReadinessState.AT_RISK, "target_gone", message, instruction)
+            fix = Fix(instruction, get_verdict_url(candidate.deployment), FixAction.MARK_RELEASE, version)
+            return _build_problem(context, ReadinessState.AT_RISK, "target_gone", message, fix)
     return None
 
 
@@ -143,10 +208,11 @@ def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
         return None
     message = f"{host_report.host} will delete {target.deployment.version} on {hosted.expires_at:%-d %b at %H:%M} UTC."
     instruction = f"Extend the retention period in {host_report.host}, or deploy again to get a recent target."
-    return _build_problem(context, ReadinessState.AT_RISK, "target_expiry", message, instruction)
+    fix = Fix(instruction, context.service_url, FixAction.CHECK_AGAIN)
+    return _build_problem(context, ReadinessState.AT_RISK, "target_expiry", message, fix)
 
 
-def _check_age(context: CheckContext, target: Target) -> CheckResult | None:
+def _check_age(context: CheckContext, target: Target, newer_targets: Sequence[Target]) -> CheckResult | None:
     """Return a problem if the target is stale. The release just before the live one is allowed to be older."""
     if not target.staleness:
         return None
@@ -154,11 +220,10 @@ def _check_age(context: CheckContext, target: Target) -> CheckResult | None:
     if is_previous_release and target.age < MAX_PREVIOUS_RELEASE_AGE:
         return None
     message = f"{target.staleness} It may no longer work with the current data and dependencies."
-    return _build_problem(context, ReadinessState.AT_RISK, "target_stale", message, NEWER_TARGET_INSTRUCTION)
+    fix = _build_newer_target_fix(context, newer_targets)
+    return _build_problem(context, ReadinessState.AT_RISK, "target_stale", message, fix)
 
 
-def _build_problem(
-    context: CheckContext, state: ReadinessState, code: str, message: str, instruction: str
-) -> CheckResult:
+def _build_problem(context: CheckContext, state: ReadinessState, code: str, message: str, fix: Fix) -> CheckResult:
     cause = f"{code}:{context.environment.pk}"
-    return CheckResult(CheckName.TARGET, state, message, cause, Fix(instruction, context.service_url))
+    return CheckResult(CheckName.TARGET, state, message, cause, fix)

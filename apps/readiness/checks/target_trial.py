@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from django.urls import reverse
-
 from apps.core.clock import database_now, is_recent
 from apps.databases.events import SCHEMA_STATUS_CHANGED
 from apps.deployments.events import ENVIRONMENT_CHANGED
 from apps.deployments.models import Deployment, Environment
 from apps.health.path_types import PathState
 from apps.readiness.context import CheckContext
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.links import get_verdict_url
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.releases.targets import Trial, get_stored_trial, try_target
 from apps.timeline.audit_log import get_events_about
 from rollback_portal.text import join_names
@@ -40,12 +40,17 @@ def check_trial(context: CheckContext, target: Deployment) -> CheckResult | None
         fix = Fix(
             f"Restore what {target.version} needs, such as its schema or credentials, and check again. To use an older "
             "target, mark it as known bad.",
-            context.service_url,
+            get_verdict_url(target),
+            FixAction.MARK_RELEASE,
+            target.version,
         )
         message = f"{trial.description} An automatic rollback would wait for a person."
         return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, f"target_fails:{environment.pk}", fix)
-    settings_url = reverse("deployments:change_environment", args=[environment.service.slug, environment.name])
-    fix = Fix(f"{trial.outcome.remedy} Otherwise, turn off “Try the rollback target”.", f"{settings_url}#monitoring")
+    fix = Fix(
+        f"{trial.outcome.remedy} Otherwise, turn off “Try the rollback target”.",
+        f"{context.settings_url}#id_target_trials_enabled",
+        FixAction.EDIT_SETTING,
+    )
     message = f"Could not check whether {target.version} still works. {trial.outcome.detail}"
     return CheckResult(CheckName.TARGET, ReadinessState.UNKNOWN, message, f"target_untried:{environment.pk}", fix)
 

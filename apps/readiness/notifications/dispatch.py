@@ -30,11 +30,11 @@ from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers.models import Connection
 from apps.readiness.checks.schema import get_incompatibility_cause
-from apps.readiness.checks.target import get_missing_target_cause
+from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.models import NotifiedCause, Problem
 from apps.readiness.notifications.messages import Change, build_message
 from apps.readiness.notifications.recipients import Audience, Recipient
-from apps.readiness.results import CheckName, Fix, ReadinessState
+from apps.readiness.results import CheckName, ReadinessState
 
 MIN_NOTIFICATION_INTERVAL = timedelta(minutes=2)  # per organisation
 SUMMARY_TIME = time(9)  # in the organisation's time zone
@@ -155,7 +155,7 @@ class OrganisationDispatcher:
         worst = min(confirmed, key=lambda problem: ReadinessState.values.index(problem.confirmed_state))
         state = ReadinessState(worst.confirmed_state)
         unsafe_version = _find_unsafe_version(worst)
-        is_urgent = (state == ReadinessState.NOT_READY and not _is_target_used_up(worst)) or bool(unsafe_version)
+        is_urgent = state == ReadinessState.NOT_READY or bool(unsafe_version)
 
         lookup = {"organisation_id": recipient.organisation_id, "recipient_id": recipient.pk, "cause": worst.cause}
         notified = NotifiedCause.objects.filter(**lookup).first() or NotifiedCause(**lookup)
@@ -179,7 +179,7 @@ class OrganisationDispatcher:
 
         # The cause is confirmed in one environment, so also list those where the same state is not confirmed yet.
         affected = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
-        fix = Fix(worst.fix_instruction, worst.fix_url) if worst.fix_instruction else None
+        fix = Fix(worst.fix_instruction, worst.fix_url, FixAction.VIEW_DETAILS) if worst.fix_instruction else None
         return Change(state, worst.check_name, worst.message, affected, fix, unsafe_version=unsafe_version)
 
     def _record_resolutions(self, cause: str, problems: Sequence[Problem], *, is_summary: bool) -> list[NotifiedCause]:
@@ -196,15 +196,6 @@ class OrganisationDispatcher:
 
 def _is_open(problem: Problem) -> bool:
     return not (problem.is_over or problem.environment.archived_at)
-
-
-def _is_target_used_up(problem: Problem) -> bool:
-    """Return True if there is no target only because a rollback has just restored the last one."""
-    environment = problem.environment
-    if problem.cause != get_missing_target_cause(environment) or not (environment.live and environment.live_since):
-        return False
-    is_new = is_recent(environment.live_since, problem.first_seen_at, NEW_RELEASE_WINDOW)
-    return is_new and environment.deployments.filter(rolled_back_to=environment.live).exists()
 
 
 def _find_unsafe_version(problem: Problem) -> str:

@@ -10,8 +10,9 @@ from django.urls import reverse
 
 from apps.deployments.models import Environment
 from apps.notifications.outbox import fit_subject
+from apps.readiness.fixes import Fix
 from apps.readiness.links import get_readiness_url
-from apps.readiness.results import CheckName, Fix, ReadinessState
+from apps.readiness.results import CheckName, ReadinessState
 from rollback_portal.text import join_names
 
 MAX_LISTED_ENVIRONMENTS = 5

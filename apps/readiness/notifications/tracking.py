@@ -39,8 +39,11 @@ def track_problems(check: StoredCheck) -> None:
     passing_problems = [problem for problem in unreported_problems if not _is_masked(problem, check, problems)]
     for problem in passing_problems:
         _set_state(problem, ReadinessState.READY, check.checked_at)
+    # An expected problem stays unconfirmed, so that it is notified only if it stops being expected.
+    expected_causes = {cause for cause, result in failures.items() if result.is_expected}
     for problem in (*failing_problems, *passing_problems):
-        _confirm_or_schedule(problem, check)
+        if problem.cause not in expected_causes:
+            _confirm_or_schedule(problem, check)
         problem.save()
 
 
@@ -84,7 +87,7 @@ def _build_problem(check: StoredCheck, result: CheckResult) -> Problem:
 def _apply_result(problem: Problem, result: CheckResult, checked_at: datetime) -> None:
     problem.check_name = result.name
     problem.message = result.message
-    problem.fix_instruction = result.fix.instruction if result.fix else ""
+    problem.fix_instruction = result.fix.full_instruction if result.fix else ""
     problem.fix_url = result.fix.url if result.fix else ""
     _set_state(problem, result.state, checked_at)
 

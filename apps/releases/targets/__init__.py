@@ -21,7 +21,7 @@ from apps.releases.targets.eligibility import (
     filter_eligible,
     get_eligibility,
 )
-from apps.releases.targets.hosted_releases import import_releases, list_importable_releases
+from apps.releases.targets.hosted_releases import MARKED_GOOD_REASON, import_releases, list_importable_releases
 from apps.releases.targets.identifiers import get_by_identifier, list_unstored_builds, list_unstored_releases
 from apps.releases.targets.image_checks import check_default_target
 from apps.releases.targets.pagination import TargetPage, get_target_page

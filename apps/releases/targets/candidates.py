@@ -88,9 +88,12 @@ class Target:
     @property
     def is_fallback(self) -> bool:
         """Whether a form may preselect it, with its label, if no release is eligible."""
-        if not self.may_have_served or self.usable is False:
-            return False
-        return self.eligibility.status == TargetStatus.NO_EVIDENCE and self._is_suitable
+        return self.may_have_served and self.lacks_only_evidence
+
+    @property
+    def lacks_only_evidence(self) -> bool:
+        """Whether nothing is known against it, and marking it as known good would make it eligible."""
+        return self.eligibility.status == TargetStatus.NO_EVIDENCE and self.usable is not False and self._is_suitable
 
     @property
     def _is_suitable(self) -> bool:

@@ -6,7 +6,8 @@ import pytest
 
 from apps.accounts import grants
 from apps.readiness import checking
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.deployments.conftest import _fast_password_hasher, ada, ivo, mallory, mavericks, production, sam
@@ -17,7 +18,7 @@ PASSING = CheckResult(CheckName.TARGET, ReadinessState.READY, "The target is ava
 
 
 def build_failure(name=CheckName.CREDENTIALS, state=ReadinessState.NOT_READY, cause="token", message="Token rejected."):
-    return CheckResult(name, state, message, cause, Fix("Replace the token.", "/connections/"))
+    return CheckResult(name, state, message, cause, Fix("Replace the token.", "/connections/", FixAction.VIEW_DETAILS))
 
 
 def create_scoped_person(environment, *permissions):

@@ -32,7 +32,7 @@ def test_overview_shows_the_worst_reason_and_the_service_page_every_fix(producti
     assert EXPIRING.message not in overview
     page = browser.get(SERVICE_URL).text
     assert page.index(ESCAPED_MESSAGE) < page.index(EXPIRING.message)
-    assert page.count('<a href="/connections/">Replace the token.</a>') == 2
+    assert page.count('href="/connections/">View details</a>') == 2
 
 
 def test_stale_result_is_shown_as_unknown(production, store_check, ivo):

@@ -6,8 +6,9 @@ import pytest
 from django.db.models import F
 
 from apps.readiness import checking, evaluation
+from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.models import EnvironmentReadiness
-from apps.readiness.results import CheckName, CheckResult, Fix, ReadinessState
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
@@ -19,7 +20,7 @@ REJECTED_TOKEN = CheckResult(
     ReadinessState.NOT_READY,
     "Vercel rejected the token of “Billing”.",
     "credentials:1",
-    Fix("Replace the token.", "/connections/"),
+    Fix("Replace the token.", "/connections/", FixAction.VIEW_DETAILS),
 )
 TIMESTAMP_FIELDS = (
     "checked_at",

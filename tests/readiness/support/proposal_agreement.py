@@ -1,12 +1,11 @@
 """Helpers shared by `test_proposal_agreement.py` and related tests."""
 
-from django.urls import resolve
-
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
 from apps.readiness.context import build_context
 from apps.readiness.evaluation import evaluate
 from apps.readiness.results import get_worst_state
+from tests.readiness.support.fixes import assert_fixes_open
 from tests.support.clients import make_api_client
 
 
@@ -33,5 +32,5 @@ def assert_agreement(environment, incident_id, state, check, inputs=None, *, is_
     assert len(causes) == (1 if check else 0), details
     if check:
         assert check in [failure.name for failure in failures if failure.state == state], details
-    for failure in failures:
-        assert resolve(failure.fix.url.partition("?")[0].partition("#")[0])
+    if failures:
+        assert_fixes_open(environment.organisation, failures)

@@ -42,4 +42,4 @@ def test_passing_result_is_reused_until_it_may_be_outdated(shop, cause):
 def test_protected_url_is_unknown_and_links_to_the_settings(shop):
     shop.target_site.status = 401
     result = check(shop)
-    assert (result.state, result.fix.url) == ("unknown", "/services/shop/production/change/#monitoring")
+    assert (result.state, result.fix.url) == ("unknown", "/services/shop/production/change/#id_target_trials_enabled")
